@@ -11,7 +11,6 @@ mod discovery;
 mod expiry;
 mod files;
 mod narrate;
-mod reload;
 mod trust;
 
 use std::os::unix::fs::DirBuilderExt as _;
@@ -30,16 +29,15 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 
 use crate::cli::{RunFlags, colour, tell};
-use crate::http::{self, Api, Door, Flows, Listener, Metrics, Phase, Places, Rates};
-use crate::logging::Logging;
 use crate::registry;
-use crate::release::VERSION;
-use crate::scale::{LoadMetric, Node};
+use crate::release::{COMMIT, DATE, VERSION};
 use crate::shutdown::{Signals, Wish};
-use crate::spans::Spans;
+use admin::{Api, Door, Flows, Listener, Metrics, Phase, Places, Rates, Reloads};
+use self_telemetry::logging::Logging;
+use self_telemetry::scale::{LoadMetric, Node};
+use self_telemetry::spans::Spans;
 
 use admission::Admission;
-pub use reload::Reloads;
 
 /// How long a leaving node waits for its keys to be handed over.
 const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
@@ -70,7 +68,7 @@ pub fn run(options: Options) -> Result<ExitCode> {
     let spans = Spans::new()?;
     let logging = Logging::install(spans.clone());
     files::raise_limit();
-    let socket = http::bind(&options.flags.listen_addr)?;
+    let socket = admin::bind(&options.flags.listen_addr)?;
     let (control, data) = runtimes()?;
     let outcome = control.block_on(
         App { options, logging: logging.clone(), spans, data: data.handle().clone() }.run(source, socket),
@@ -114,12 +112,12 @@ impl App {
         tokio::spawn(self.logging.clone().release_in_time());
         let mut signals = Signals::listen()?;
         let address = socket.local_addr()?;
-        let metrics = Arc::new(Metrics::new(VERSION)?);
+        let metrics = Arc::new(Metrics::new(VERSION, COMMIT, DATE)?);
         tokio::spawn(cluster::ClockMonitor::register(cluster::Clock::system(), metrics.registry())?.run());
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetBoard::default();
-        let gate = http::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
+        let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
         let door = Door { gate, ..Door::default() };
         let controller = self.controller(address, cluster.clone(), &metrics, &targets, &door)?;
         let flags = &self.options.flags;
@@ -129,6 +127,7 @@ impl App {
         let reloads = Reloads::new(controller.clone(), &self.options.config);
         let api = Api {
             controller: controller.clone(),
+            registrations: registry::all().into(),
             name: clustering::node_name(&self.options.flags.cluster).into(),
             reloads: reloads.clone(),
             logging: self.logging.clone(),
@@ -140,7 +139,7 @@ impl App {
             metrics,
             phase: phase.clone(),
             is_private: address.ip().is_loopback(),
-            patience: http::PATIENCE,
+            patience: admin::PATIENCE,
             has_support: !flags.disable_support_bundle,
             data: self.data.clone(),
         };
@@ -151,13 +150,13 @@ impl App {
         self.logging.register(api.metrics.registry())?;
         self.data.spawn(self.logging.clone().forward());
         if let Some(cluster) = &cluster {
-            http::answer_peers(&api, cluster);
+            admin::answer_peers(&api, cluster);
         }
         let (stop, stopped) = watch::channel(false);
         let places = Places::new(net::server::admin_connection_limit(), api.metrics.registry())?;
         let gate = door.gate.clone();
         let listener = Listener::new(
-            http::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),
+            admin::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),
             clustering,
             places,
             door,
@@ -286,12 +285,12 @@ impl App {
         let late = Arc::new(std::sync::OnceLock::<Controller>::new());
         let for_self = late.clone();
         let exposition = Arc::new(move || match for_self.get() {
-            Some(controller) => http::exposition_of(controller, &own),
+            Some(controller) => admin::exposition_of(controller, &own),
             None => Bytes::new(),
         });
         let (for_components, data) = (late.clone(), self.data.clone());
         let answers = net::OwnAnswers::new(move |request| {
-            http::answered_by_component(for_components.get()?, &data, request)
+            admin::answered_by_component(for_components.get()?, &data, request)
         });
         let mut services = Services::default()
             .with(SelfMetrics { exposition, memory_addr: flags.memory_addr.as_str().into() })

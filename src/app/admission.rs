@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::clustering::is_admitting;
-use crate::http::Phase;
+use admin::Phase;
+use admin::is_admitting;
 
 /// The kind of the peer request that returns a [`Report`].
 const REQUEST: &str = "discovery-status";

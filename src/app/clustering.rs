@@ -2,25 +2,16 @@
 //! credentials.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::Arc;
 
+use admin::Clustering;
 use anyhow::{Context as _, Result, bail};
-use cluster::{Cluster, Config, State};
-use net::MutualTls;
+use cluster::{Cluster, Config};
 use prometheus::Registry;
 use tokio::runtime::Handle;
 
 use super::trust::Trust;
 use super::{Options, discovery};
 use crate::cli::{ClusterFlags, VERSION};
-
-/// A node, and what the listener needs to accept its peers.
-pub struct Clustering {
-    /// The node.
-    pub cluster: Cluster,
-    /// The TLS configuration, if peers use TLS.
-    pub tls: Option<Arc<MutualTls>>,
-}
 
 /// Starts the node as a viewer on the current runtime, which must be the control runtime. Returns `None` if
 /// clustering is disabled.
@@ -60,12 +51,6 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
     let tls = trust.listener();
     trust.watch(cluster.clone(), registry)?;
     Ok(Some(Clustering { cluster, tls }))
-}
-
-/// Whether this node is a ready participant with quorum.
-pub fn is_admitting(cluster: &Cluster) -> bool {
-    cluster.has_majority()
-        && cluster.peers().iter().any(|peer| peer.is_self && peer.ready && peer.state == State::Participant)
 }
 
 /// Returns the node's name from the flag, or else the host name.

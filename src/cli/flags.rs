@@ -12,7 +12,8 @@ use anyhow::{Result, bail};
 use clap::{ArgAction, Args};
 
 use foreign::ForeignFlags;
-pub use values::{byte_size, go_bool, go_duration};
+pub use syntax::go_duration;
+pub use values::{byte_size, go_bool};
 
 /// Flags of a running collector.
 #[derive(Args, Clone)]

@@ -31,7 +31,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub use crate::release::VERSION;
-pub use flags::{ClusterFlags, RunFlags, go_duration};
+pub use flags::{ClusterFlags, RunFlags};
 pub use run::colour;
 
 const EXAMPLES: &str = "\
@@ -133,7 +133,7 @@ fn end_with_the_reader() {
 
 /// Writes a line to stderr without panicking if stderr is closed.
 pub fn tell(line: impl Display) {
-    crate::logging::stderr::write(format!("{line}\n"));
+    self_telemetry::logging::stderr::write(format!("{line}\n"));
 }
 
 /// Runs the command line.
@@ -169,7 +169,7 @@ pub fn main() -> ExitCode {
         tell(format_args!("Error: {}", with_causes(&error)));
         ExitCode::FAILURE
     });
-    crate::logging::stderr::flush();
+    self_telemetry::logging::stderr::flush();
     code
 }
 

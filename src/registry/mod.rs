@@ -39,7 +39,7 @@ pub fn families() -> &'static [&'static [Registration]] {
 }
 
 /// The blocks that configure the process, except for those that the runtime provides.
-static SETTINGS: &[Registration] = &[Registration::of::<crate::http::gate::Http>()];
+static SETTINGS: &[Registration] = &[Registration::of::<admin::gate::Http>()];
 
 /// All components, by name, without `http` and `remotecfg`, which configure the process.
 pub fn all() -> Vec<&'static Registration> {

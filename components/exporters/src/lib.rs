@@ -9,7 +9,6 @@ pub mod consul;
 pub mod dnsmasq;
 pub mod elasticsearch;
 pub mod github;
-mod grpc;
 pub mod kafka;
 pub mod memcached;
 mod mounts;

@@ -51,7 +51,7 @@ fn tell(text: &mut String, target: &Value) -> fmt::Result {
     health(text, target)?;
     let views = target["views"].as_array().map_or(&[][..], Vec::as_slice);
     owner(text, views)?;
-    let zones = crate::http::zones_in_words(target);
+    let zones = admin::zones_in_words(target);
     if let Some(zones) = &zones {
         line(text, "zone", printable(zones))?;
     }

@@ -1,7 +1,5 @@
 //! Parses flag values in the syntax of Go's `flag` and `strconv`, which Alloy uses.
 
-use std::time::Duration;
-
 /// Parses a boolean as Go's `strconv.ParseBool` does (go.dev/pkg/strconv).
 pub fn go_bool(text: &str) -> Result<bool, String> {
     match text {
@@ -9,14 +7,6 @@ pub fn go_bool(text: &str) -> Result<bool, String> {
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
         _ => Err("expected true or false".to_owned()),
     }
-}
-
-/// Parses a Go duration: `10s`, `1m30s`, `0`.
-pub fn go_duration(text: &str) -> Result<Duration, String> {
-    if text == "0" {
-        return Ok(Duration::ZERO);
-    }
-    syntax::parse_duration(text).map_err(|error| format!("{error}; expected a duration such as 10s or 1m30s"))
 }
 
 /// A size in bytes with an optional unit: `1048576`, `256MiB`, `1GB`.

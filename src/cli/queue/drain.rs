@@ -26,7 +26,7 @@ use super::discover::{DiskQueue, QUEUES, Selection};
 use super::receiver::{ReceiverFlags, WriterConfig};
 use super::verify::{print_problems, problems_json};
 use crate::cli::cluster::table::printable;
-use crate::cli::go_duration;
+use crate::cli::flags::go_duration;
 use crate::shutdown::Signals;
 
 /// The shortest interval between two progress checks.

@@ -6,12 +6,12 @@ use std::time::Instant;
 use component::exporter::Families;
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
-use net::{Dialer, Secured};
+use net::{Dialer, Secured, grpc};
+use prost::Message as _;
 
 use super::config::Grpc;
 use super::exchange::Way;
 use super::{Probe, certificate, gauge, place};
-use crate::grpc;
 
 /// The serving statuses, indexed by their enum value.
 const STATES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
@@ -67,15 +67,16 @@ async fn ask(probe: &Probe<'_>, module: &Grpc, seen: &mut Seen, out: &mut Famili
     let request = Request::post(format!("{scheme}://{shown}:{port}/grpc.health.v1.Health/Check"))
         .header("content-type", "application/grpc")
         .header("te", "trailers")
-        .body(Full::new(grpc::frame(&Check { service: module.service.clone() })))
+        .body(Full::new(grpc::frame(&Check { service: module.service.clone() }.encode_to_vec())))
         .map_err(|error| error.to_string())?;
     let way = Way { dialer: &dialer, address, name: &host, offered: &[b"h2"], deadline: probe.deadline };
     let exchanged = way.ask(request).await?;
     seen.secured = exchanged.secured;
-    seen.code = grpc::code(exchanged.response.headers()).map(f64::from);
+    seen.code = grpc::status_code(exchanged.response.headers()).map(f64::from);
     let body = exchanged.response.into_body().collect().await.map_err(|error| error.to_string())?;
-    seen.code = seen.code.or_else(|| body.trailers().and_then(grpc::code).map(f64::from));
-    let checked: Option<Checked> = grpc::message(&body.to_bytes());
+    seen.code = seen.code.or_else(|| body.trailers().and_then(grpc::status_code).map(f64::from));
+    let checked =
+        grpc::uncompressed_message(&body.to_bytes()).and_then(|message| Checked::decode(message).ok());
     let state = checked.map(|checked| usize::try_from(checked.status).unwrap_or_default());
     seen.state = state.map(|state| state.min(STATES.len() - 1));
     seen.check = start.elapsed().as_secs_f64();

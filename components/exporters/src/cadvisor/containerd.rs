@@ -7,18 +7,17 @@ use std::time::Duration;
 
 use http::Request;
 use http_body_util::{BodyExt as _, Full, Limited};
-use net::{Client, ClientOptions, Http2Use, HttpClientConfig};
+use net::{Client, ClientOptions, Http2Use, HttpClientConfig, grpc};
 use prost::Message;
 use serde::Deserialize;
 
 use super::runtimes::Known;
-use crate::grpc;
 
 /// The response size limit, as in cAdvisor's client.
 const MAX_ANSWER: usize = 16 << 20;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The gRPC status code `NOT_FOUND`.
-const NOT_FOUND: u32 = 5;
+const NOT_FOUND: u16 = 5;
 
 /// A client of the containerd daemon.
 pub struct Containerd {
@@ -76,20 +75,22 @@ impl Containerd {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .header("containerd-namespace", &self.namespace)
-            .body(Full::new(grpc::frame(asked)))
+            .body(Full::new(grpc::frame(&asked.encode_to_vec())))
             .map_err(|error| failed(&error))?;
-        let answer = async {
-            let response = self.client.send(request).await.map_err(|error| failed(&error))?;
-            let code = grpc::code(response.headers());
-            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
-            let body = body.map_err(|error| failed(&error))?;
-            let code = code.or_else(|| body.trailers().and_then(grpc::code));
-            match code {
-                Some(0) => Ok(grpc::message(&body.to_bytes())),
-                Some(NOT_FOUND) => Ok(None),
-                code => Err(failed(&format_args!("{method} fails with the code {}", code.unwrap_or(2)))),
-            }
-        };
+        let answer =
+            async {
+                let response = self.client.send(request).await.map_err(|error| failed(&error))?;
+                let code = grpc::status_code(response.headers());
+                let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
+                let body = body.map_err(|error| failed(&error))?;
+                let code = code.or_else(|| body.trailers().and_then(grpc::status_code));
+                match code {
+                    Some(0) => Ok(grpc::uncompressed_message(&body.to_bytes())
+                        .and_then(|message| M::decode(message).ok())),
+                    Some(NOT_FOUND) => Ok(None),
+                    code => Err(failed(&format_args!("{method} fails with the code {}", code.unwrap_or(2)))),
+                }
+            };
         let late = || Err(failed(&format_args!("no answer within {PATIENCE:?}")));
         tokio::time::timeout(PATIENCE, answer).await.unwrap_or_else(|_| late())
     }

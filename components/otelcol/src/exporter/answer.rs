@@ -13,8 +13,6 @@ use http::HeaderMap;
 use proto::wire::{Reader, Value};
 use sink::Answer;
 
-use crate::receiver;
-
 /// Binary gRPC headers may be padded or unpadded
 /// (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -74,7 +72,7 @@ const CODES: [&str; 17] = [
 
 /// Returns the gRPC status code, if the response came from a gRPC server.
 pub fn code(answer: &Answer) -> Option<u16> {
-    answer.headers.get("grpc-status")?.to_str().ok()?.parse().ok()
+    net::grpc::status_code(&answer.headers)
 }
 
 /// Classifies a gRPC response.
@@ -123,7 +121,7 @@ const MAX_UNPACKED: usize = 4 << 20;
 /// Returns the decompressed message of a response. Go servers compress it like the request, even if the
 /// client did not advertise that encoding (`processUnaryRPC` in grpc-go).
 fn unpacked(answer: &Answer) -> Option<Vec<u8>> {
-    let (message, encoding) = receiver::grpc::message(&answer.headers, &answer.body).ok()?;
+    let (message, encoding) = net::grpc::message(&answer.headers, &answer.body).ok()?;
     let plain = encoding.unpack(&message, MAX_UNPACKED).ok()?;
     Some(plain.into_owned())
 }

@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut as _, Bytes};
+use bytes::Bytes;
 use delivery::{Built, Endpoint, Outcome, Payload as _, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use net::{BodyEncoding, Encoding};
+use net::{BodyEncoding, Encoding, grpc};
 use otlp::Kind;
 use sink::Poster;
 use tokio::time::{Instant, timeout};
@@ -152,15 +152,13 @@ impl Sender {
             return Ok(plain);
         }
         // Reserve the gRPC frame header: the compression flag and the message length.
-        let frame = if *form == Form::Grpc { 5 } else { 0 };
+        let frame = if *form == Form::Grpc { grpc::HEADER_SIZE } else { 0 };
         let mut body = Vec::with_capacity(frame + plain.len());
         body.resize(frame, 0);
         encoding.pack(&plain, *level, &mut body).map_err(|error| format!("compression failed: {error}"))?;
         if *form == Form::Grpc {
-            let len = (body.len() - frame) as u32;
-            let mut head = &mut body[..frame];
-            head.put_u8(u8::from(encoding.header().is_some()));
-            head.put_u32(len);
+            let header = grpc::frame_header(encoding.header().is_some(), body.len() - frame);
+            body[..frame].copy_from_slice(&header);
         }
         Ok(body.into())
     }
@@ -176,9 +174,10 @@ impl Sender {
         if self.options.form == Form::Grpc {
             let (code, response) = match &sent {
                 // Exclude the gRPC frame header from the size.
-                Ok(Ok(answer)) => {
-                    (answer::code(answer).unwrap_or(UNAVAILABLE), answer.body.len().checked_sub(5))
-                }
+                Ok(Ok(answer)) => (
+                    answer::code(answer).unwrap_or(UNAVAILABLE),
+                    answer.body.len().checked_sub(grpc::HEADER_SIZE),
+                ),
                 Ok(Err(_)) => (UNAVAILABLE, None),
                 Err(_) => (DEADLINE_EXCEEDED, None),
             };

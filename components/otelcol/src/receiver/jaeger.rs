@@ -218,7 +218,7 @@ impl Push for Jaeger {
     fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = intake.push.arguments.load_full();
-            if grpc::is_call(request.headers()) {
+            if net::grpc::is_call(request.headers()) {
                 call(&intake, &arguments, request).await
             } else {
                 post(&intake, &arguments, request).await

@@ -150,7 +150,7 @@ impl Push for Receiver {
     fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = intake.push.arguments.load_full();
-            if grpc::is_call(request.headers()) {
+            if net::grpc::is_call(request.headers()) {
                 return call(&intake, &arguments, request).await;
             }
             let origin = request.headers().get(header::ORIGIN).cloned();

@@ -228,7 +228,7 @@ impl Way {
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
         let max = self.max_bytes;
-        let within = grpc::timeout(&parts.headers).map_or(WAIT, |timeout| timeout / 10 * 9);
+        let within = net::grpc::timeout(&parts.headers).map_or(WAIT, |timeout| timeout / 10 * 9);
         // A client that times out retries with the same bytes. The hash includes the signal, headers and
         // identity, so that equal bodies of different signals or tenants are distinct requests.
         let hash = intake.next().is_durable(kind).then(|| {
@@ -290,8 +290,8 @@ fn kept(headers: &HeaderMap) -> Named {
 }
 
 fn unpack(headers: &HeaderMap, body: &Bytes, max: usize) -> Result<Bytes, Refusal> {
-    let (body, encoding) = if grpc::is_call(headers) {
-        grpc::message(headers, body).map_err(Refusal::Malformed)?
+    let (body, encoding) = if net::grpc::is_call(headers) {
+        net::grpc::message(headers, body).map_err(Refusal::Malformed)?
     } else {
         let encoding = BodyEncoding::of(headers);
         (

@@ -1,5 +1,25 @@
 //! The HTTP client. Each component or endpoint has one, which all of its requests share.
 
+pub(crate) mod api;
+pub(crate) mod ask;
+pub(crate) mod body;
+pub(crate) mod connect;
+pub(crate) mod connection;
+pub(crate) mod dial;
+pub(crate) mod headers;
+pub(crate) mod heads;
+pub(crate) mod http2;
+pub(crate) mod lease;
+pub(crate) mod liveness;
+pub(crate) mod own;
+pub(crate) mod page;
+pub(crate) mod pool;
+pub(crate) mod proxy;
+pub(crate) mod redirect;
+pub(crate) mod resolve;
+pub(crate) mod stream;
+pub(crate) mod wire;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,21 +34,20 @@ use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body::Body as _;
 use http_body_util::Full;
 
-use crate::body::drain;
+use crate::auth::credentials::{Credentials, basic};
+use body::drain;
+use connect::{Connector};
+use connection::AnswerBody;
+use liveness::Liveness;
+use own::InternalAddress;
+use pool::{Failure, Pool};
+use proxy::{Kind, Proxy};
+use redirect::{MAX_REQUESTS, Redirect};
+use resolve::Resolver;
+use stream::Open;
 use crate::config::{CloudAuthConfig, HttpClientConfig};
-use crate::connect::{self, Connector};
-use crate::connection::AnswerBody;
-use crate::credentials::{Credentials, basic};
 use crate::environment::Environment;
 use crate::error::{ConfigError, Error, Step, StepError};
-use crate::headers;
-use crate::liveness::Liveness;
-use crate::own::InternalAddress;
-use crate::pool::{Failure, Pool};
-use crate::proxy::{Kind, Proxy};
-use crate::redirect::{self, MAX_REQUESTS, Redirect};
-use crate::resolve::Resolver;
-use crate::stream::Open;
 use crate::tls::TlsSource;
 use crate::url::decoded;
 

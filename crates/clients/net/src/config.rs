@@ -19,7 +19,7 @@ pub use oauth2::OAuth2Config;
 pub use proxy::ProxyConfig;
 pub use tls::{TlsConfig, TlsVersion};
 
-use crate::headers;
+use crate::client::headers;
 
 /// HTTP client settings: authentication, TLS, proxies and headers. At most one authentication method may be
 /// set.

@@ -10,71 +10,45 @@
 #[cfg(test)]
 extern crate self as net;
 
-mod api;
-mod ask;
-mod aws;
-mod azure;
-mod body;
+mod auth;
 mod client;
-mod cloud;
+mod compression;
 mod config;
-mod connect;
-mod connection;
-mod credentials;
-mod decode;
-mod dial;
 mod environment;
 mod error;
 mod file;
-mod google;
-mod headers;
-mod heads;
-mod http2;
-pub mod jwt;
-mod lease;
-mod liveness;
-mod mutual;
-mod oauth2;
-mod own;
-mod page;
-mod pool;
-mod proxy;
-mod redirect;
-mod resolve;
-pub mod scram;
+pub mod grpc;
 pub mod server;
-mod stream;
 #[cfg(test)]
 #[path = "../tests/it/support/mod.rs"]
 #[allow(dead_code, reason = "unit tests use a part")]
 mod support;
 mod tls;
-mod token;
 mod url;
-mod wire;
 pub mod xml;
 
-pub use api::{Api, Missing, with_parameter};
-pub use ask::{Answer, NoAnswer};
-pub use aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
-pub use body::{BodyError, read_body};
+pub use auth::aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
+pub use auth::credentials::{secret_in, secret_of, without_line_end};
+pub use auth::oauth2::JWT_BEARER;
+pub use auth::{jwt, scram};
+pub use client::api::{Api, Missing, with_parameter};
+pub use client::ask::{Answer, NoAnswer};
+pub use client::body::{BodyError, read_body};
+pub use client::connect::stay_here;
+pub use client::connection::AnswerBody;
+pub use client::headers::sensitive;
+pub use client::liveness::Liveness;
+pub use client::own::{InternalAddress, OwnAnswers, OwnConnections};
+pub use client::page::{Page, PageConfig};
+pub use client::wire::{Dialer, Secured, Wire};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
+pub use compression::{BodyEncoding, DecodeError, Decoder, Encoding, OUTPUT_BUFFER, UnpackError};
 pub use config::{
     Assertion, Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
     Further, GoogleIamConfig, Grant, HttpClientConfig, ManagedIdentity, OAuth2Config, ProxyConfig,
     RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
 };
-pub use connect::stay_here;
-pub use connection::AnswerBody;
-pub use credentials::{secret_in, secret_of, without_line_end};
-pub use decode::{BodyEncoding, DecodeError, Decoder, Encoding, OUTPUT_BUFFER, UnpackError};
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
-pub use headers::sensitive;
-pub use liveness::Liveness;
-pub use mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
-pub use oauth2::JWT_BEARER;
-pub use own::{InternalAddress, OwnAnswers, OwnConnections};
-pub use page::{Page, PageConfig};
+pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl};
-pub use wire::{Dialer, Secured, Wire};

@@ -4,6 +4,7 @@
 
 mod der;
 mod explain;
+pub(crate) mod mutual;
 mod pem;
 mod provider;
 mod signatures;

@@ -9,7 +9,7 @@ use testkit::server::{Server, answer};
 use super::*;
 
 const KEY_FILE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/clients/net/src/google/test_key.pem");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/clients/net/src/auth/google/test_key.pem");
 
 /// Sends two requests with these arguments. Returns the token URL and the form that the server received.
 async fn asked(arguments: &str) -> (String, Vec<(String, String)>) {

@@ -49,6 +49,18 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     Ok(from_nanos(total))
 }
 
+/// Parses a duration in a flag or query parameter, such as `10s`, `1m30s` or `0`.
+///
+/// # Errors
+///
+/// Fails with a message that gives examples of the syntax.
+pub fn go_duration(text: &str) -> Result<Duration, String> {
+    if text == "0" {
+        return Ok(Duration::ZERO);
+    }
+    parse_duration(text).map_err(|error| format!("{error}; expected a duration such as 10s or 1m30s"))
+}
+
 fn invalid(text: &str) -> String {
     format!("time: invalid duration {text:?}")
 }

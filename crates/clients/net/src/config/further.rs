@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use syntax::{Block, Decoder, Object, Schema, Statement};
 
-use crate::jwt::Algorithm;
+use crate::auth::jwt::Algorithm;
 
 /// Client settings that have no shared arguments. Components set them from their own arguments.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use syntax::{Block, Secret};
 
-use crate::headers;
+use crate::client::headers;
 use crate::url::ProxyUrl;
 
 /// Selects the proxy and the hosts that bypass it.

@@ -1,0 +1,197 @@
+//! `/api/v0/web/…`: components and peers as Alloy's UI reads them, and requests to components.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::body::{Body, Bytes};
+use axum::extract::{Path, Request, State};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use cluster::{LostNode, Peer};
+use futures_util::future::BoxFuture;
+use runtime::Controller;
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use crate::{Api, answered, failed, on_data};
+
+/// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
+const SHORT_HASH: usize = 8;
+
+/// The maximum size of a request body for a component.
+const MAX_REQUEST: usize = 32 << 20;
+
+/// The module that holds the `remotecfg` configuration.
+const SERVER: &str = "remotecfg";
+
+/// All components of the root module, without bodies.
+pub async fn list(State(api): State<Api>) -> Response {
+    list_of(api, String::new()).await
+}
+
+/// `/modules/{id}/components`: the components of a module, such as the body of a custom component.
+pub async fn in_module(State(api): State<Api>, Path(path): Path<String>) -> Response {
+    match path.strip_suffix("/components") {
+        Some(module) => list_of(api, module.to_owned()).await,
+        None => (StatusCode::NOT_FOUND, "no such module\n").into_response(),
+    }
+}
+
+/// Like [`list`], for the `remotecfg` components.
+pub async fn of_server(State(api): State<Api>) -> Response {
+    list_of(api, SERVER.to_owned()).await
+}
+
+/// Like [`one`], with an ID relative to the `remotecfg` configuration.
+pub async fn one_of_server(state: State<Api>, Path(id): Path<String>) -> Response {
+    one(state, Path(format!("{SERVER}/{id}"))).await
+}
+
+/// Like [`in_module`], with a path relative to the `remotecfg` configuration.
+pub async fn in_module_of_server(state: State<Api>, Path(path): Path<String>) -> Response {
+    in_module(state, Path(format!("{SERVER}/{path}"))).await
+}
+
+async fn list_of(api: Api, module: String) -> Response {
+    let data = api.data.clone();
+    let list = async move {
+        let all = api.controller.components();
+        let is_there = module.is_empty() || all.iter().any(|component| component.modules.contains(&module));
+        if !is_there {
+            return (StatusCode::NOT_FOUND, "no such module\n").into_response();
+        }
+        let inside = all.iter().filter(|component| component.module_id == module);
+        Json(inside.map(runtime::ComponentInfo::to_json).collect::<Value>()).into_response()
+    };
+    answered(&data, list).await
+}
+
+/// One component with arguments, exports and debug info.
+pub async fn one(State(api): State<Api>, Path(id): Path<String>) -> Response {
+    let data = api.data.clone();
+    // Also serialize off the control runtime: a component may have ten thousand targets.
+    let found = async move {
+        api.controller.component_json(&id).await.map(|component| Json(component).into_response())
+    };
+    let found = on_data(&data, found).await.flatten();
+    found.unwrap_or_else(|| (StatusCode::NOT_FOUND, "no such component\n").into_response())
+}
+
+/// `/api/v1/log/{id}`: a component's recent log lines, newest first.
+pub async fn log(State(api): State<Api>, Path(id): Path<String>) -> Response {
+    if api.controller.components().iter().all(|component| component.id != id) {
+        return failed(StatusCode::NOT_FOUND, "not_found", &format!("there is no component {id:?}"));
+    }
+    let line = |said: self_telemetry::logging::Said| {
+        let at = jiff::Timestamp::try_from(said.at).unwrap_or_default().to_string();
+        json!({ "time": at, "level": said.level, "line": said.text })
+    };
+    let lines: Vec<Value> = api.logging.of_component(&id).into_iter().map(line).collect();
+    Json(json!({ "status": "success", "data": { "lines": lines } })).into_response()
+}
+
+/// Lists the cluster's nodes. Without clustering, lists only this node, as Alloy does, with `clustered`
+/// false.
+///
+/// In addition to Alloy's fields, each node has its number of discovered target keys and whether they differ
+/// from this node's, its version, zone, load (samples per minute), clock skew, and a short configuration hash
+/// with whether it differs from the majority. This node's entry lists the nodes lost within the last hour.
+pub async fn peers(State(api): State<Api>) -> Json<Value> {
+    let Some(cluster) = &api.cluster else {
+        return Json(
+            json!([{ "name": &*api.name, "addr": "", "isSelf": true, "state": "participant", "version": crate::VERSION, "clustered": false }]),
+        );
+    };
+    let peers = cluster.peers();
+    let usual = usual_config(&peers);
+    let shown = peers.iter().map(|peer| {
+        let mut shown = json!({
+            "name": peer.name,
+            "addr": peer.addr.to_string(),
+            "isSelf": peer.is_self,
+            "state": peer.state.to_string(),
+            "targetKeys": peer.keys,
+            "targetsDiffer": peer.keys_differ,
+            "version": peer.version,
+            "zone": peer.zone,
+            "load": peer.load,
+            "clustered": true,
+            "clockSkewSeconds": peer.clock_ahead_ms.map(|ahead_ms| ahead_ms as f64 / 1000.0),
+            "configHash": peer.config_hash.chars().take(SHORT_HASH).collect::<String>(),
+            "configDiffers": !peer.config_hash.is_empty() && peer.config_hash != usual,
+        });
+        if peer.is_self {
+            shown["lostNodes"] = cluster.lost_nodes().iter().map(lost).collect();
+        }
+        shown
+    });
+    Json(shown.collect())
+}
+
+fn lost(node: &LostNode) -> Value {
+    json!({ "name": node.name, "addr": node.addr.to_string(), "lostSecondsAgo": node.ago.as_secs() })
+}
+
+/// Returns the most common configuration hash. This node's hash wins a tie.
+fn usual_config(peers: &[Peer]) -> String {
+    let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
+    for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
+        let (count, own) = counts.entry(&peer.config_hash).or_default();
+        *count += 1;
+        *own |= peer.is_self;
+    }
+    counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(hash, _)| hash.to_owned()).unwrap_or_default()
+}
+
+/// Like [`proxy`], for in-process requests from the collector's own components.
+pub fn answered_by_component(
+    controller: &Controller,
+    data: &Handle,
+    request: &Parts,
+) -> Option<BoxFuture<'static, http::Response<Bytes>>> {
+    let path = request.uri.path().strip_prefix("/api/v0/component/")?;
+    let (handler, below) = controller.http_handler(path)?;
+    let mut own = Request::new(Bytes::new());
+    *own.uri_mut() = with_path(&request.uri, &below)?;
+    *own.method_mut() = request.method.clone();
+    *own.headers_mut() = request.headers.clone();
+    let data = data.clone();
+    Some(Box::pin(async move {
+        let answered = on_data(&data, async move { handler.call(own).await }).await;
+        answered.unwrap_or_else(|| {
+            let mut failed = http::Response::new(Bytes::new());
+            *failed.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+            failed
+        })
+    }))
+}
+
+fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    format!("{path}{query}").parse().ok()
+}
+
+/// Forwards a request below a component's path to the component.
+pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Request) -> Response {
+    let Some((handler, below)) = api.controller.http_handler(&rest) else {
+        return (StatusCode::NOT_FOUND, "no such component, or it answers no requests\n").into_response();
+    };
+    let (mut parts, body) = request.into_parts();
+    let Ok(body) = axum::body::to_bytes(body, MAX_REQUEST).await else {
+        return (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the request's body is larger than {MAX_REQUEST} bytes\n"),
+        )
+            .into_response();
+    };
+    match with_path(&parts.uri, &below) {
+        Some(uri) => parts.uri = uri,
+        None => return StatusCode::BAD_REQUEST.into_response(),
+    }
+    let request: http::Request<Bytes> = Request::from_parts(parts, body);
+    match on_data(&api.data, async move { handler.call(request).await }).await {
+        Some(reply) => reply.map(Body::from),
+        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}

@@ -1,0 +1,279 @@
+//! `/api/v1/cluster/delivery`: the unsent data and errors of each node's endpoints. It is derived from the
+//! writers' metrics and health, so any writer with Alloy's metrics appears automatically.
+
+use std::collections::{BTreeMap, HashMap};
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use component::HealthState;
+use prometheus::proto::MetricFamily;
+use runtime::Controller;
+use serde_json::{Value, json};
+
+use crate::api::asking;
+use crate::{Api, Flows, answered, success};
+
+/// The kind of the peer request.
+const KIND: &str = "delivery";
+/// Endpoint metrics and the fields that they map to. Metrics with the same field are summed.
+const FIGURES: [(&str, &str); 35] = [
+    ("prometheus_remote_storage_samples_total", "attempts"),
+    ("prometheus_remote_storage_histograms_total", "attempts"),
+    ("prometheus_remote_storage_samples_retried_total", "retried"),
+    ("prometheus_remote_storage_histograms_retried_total", "retried"),
+    ("prometheus_remote_storage_samples_pending", "pending"),
+    ("prometheus_remote_storage_histograms_pending", "pending"),
+    ("collector_remote_write_held_samples", "held"),
+    ("collector_remote_write_disk_samples", "onDisk"),
+    ("collector_remote_write_disk_bytes", "diskBytes"),
+    ("collector_remote_write_disk_max_bytes", "diskMaxBytes"),
+    ("prometheus_remote_storage_samples_failed_total", "failed"),
+    ("prometheus_remote_storage_histograms_failed_total", "failed"),
+    ("prometheus_remote_storage_samples_dropped_total", "lost"),
+    ("prometheus_remote_storage_histograms_dropped_total", "lost"),
+    ("prometheus_remote_storage_queue_highest_timestamp_seconds", "newest"),
+    ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", "newestSent"),
+    ("loki_write_sent_entries_total", "sent"),
+    ("loki_write_dropped_entries_total", "lost"),
+    ("collector_queue_disk_full_dropped_total", "lost"),
+    ("collector_queue_corrupt_total", "lost"),
+    ("collector_queue_pending", "pending"),
+    ("collector_queue_disk_pending", "onDisk"),
+    ("collector_queue_disk_bytes", "diskBytes"),
+    ("collector_queue_disk_max_bytes", "diskMaxBytes"),
+    ("pyroscope_write_sent_profiles_total", "sent"),
+    ("pyroscope_write_dropped_profiles_total", "lost"),
+    ("otelcol_exporter_sent_spans_total", "sent"),
+    ("otelcol_exporter_sent_metric_points_total", "sent"),
+    ("otelcol_exporter_sent_log_records_total", "sent"),
+    ("otelcol_exporter_send_failed_spans_total", "lost"),
+    ("otelcol_exporter_send_failed_metric_points_total", "lost"),
+    ("otelcol_exporter_send_failed_log_records_total", "lost"),
+    ("otelcol_exporter_enqueue_failed_spans_total", "lost"),
+    ("otelcol_exporter_enqueue_failed_metric_points_total", "lost"),
+    ("otelcol_exporter_enqueue_failed_log_records_total", "lost"),
+];
+
+/// Registers the handler for peer requests.
+pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+    let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data.clone());
+    cluster.on_request(KIND, move |_| {
+        let (controller, flows, data) = (controller.clone(), flows.clone(), data.clone());
+        async move {
+            let encode = move || {
+                serde_json::to_vec(&own(&controller, &flows))
+                    .map(Bytes::from)
+                    .map_err(|error| error.to_string())
+            };
+            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
+        }
+    });
+}
+
+/// Handles `/api/v1/cluster/delivery`.
+pub(crate) async fn list(State(api): State<Api>) -> Response {
+    let data = api.data.clone();
+    answered(&data, async move { Json(answer(&api).await).into_response() }).await
+}
+
+async fn answer(api: &Api) -> Value {
+    if api.cluster.is_none() {
+        return json!({ "status": "success", "data": { "endpoints": on(&api.name, own(&api.controller, &api.flows)) } });
+    }
+    let (answers, warnings) = asking::all(api, KIND, Bytes::new(), "what it has to send").await;
+    let endpoints: Vec<Value> = answers.into_iter().flat_map(|(node, theirs)| on(&node, theirs)).collect();
+    success(json!({ "endpoints": endpoints }), warnings)
+}
+
+fn on(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
+    let with_node = |mut endpoint: Value| {
+        endpoint["node"] = node.into();
+        endpoint
+    };
+    endpoints.into_iter().map(with_node).collect()
+}
+
+/// The endpoints of this node.
+pub(crate) fn own(controller: &Controller, flows: &Flows) -> Vec<Value> {
+    let mut endpoints = endpoints(&controller.gather_receivers());
+    let components = controller.components();
+    let components: HashMap<&str, _> = components.iter().map(|one| (&*one.id, one)).collect();
+    for endpoint in &mut endpoints {
+        let of = endpoint["component"].as_str().and_then(|id| components.get(id));
+        endpoint["healthy"] =
+            of.is_none_or(|component| component.health.state == HealthState::Healthy).into();
+        let message = of.map_or("", |component| component.health.message.as_str());
+        let word = |name: &str| endpoint[name].as_str().unwrap_or_default();
+        let most = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
+        let full_in = flows.full_in(word("component"), word("name"), most);
+        endpoint["message"] = about(word("name"), message).into();
+        endpoint["diskFullInSeconds"] = full_in.into();
+    }
+    endpoints
+}
+
+/// Extracts one endpoint's part of a writer's health message, or all of it if it names no endpoint.
+fn about<'a>(name: &str, message: &'a str) -> &'a str {
+    const START: &str = "endpoint ";
+    let mut parts = message.strip_prefix(START).into_iter().flat_map(|rest| rest.split("; endpoint "));
+    if !message.starts_with(START) {
+        return message;
+    }
+    parts.find_map(|part| part.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+}
+
+/// Returns the largest delivery lag of any endpoint, in seconds.
+pub(crate) fn behind(controller: &Controller) -> u64 {
+    let endpoints = endpoints(&controller.gather_receivers());
+    endpoints.iter().filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
+}
+
+/// The statistics of an endpoint.
+#[derive(Default)]
+struct Endpoint {
+    url: String,
+    /// The name of the items that it sends.
+    items: &'static str,
+    figures: BTreeMap<&'static str, f64>,
+}
+
+fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
+    let mut endpoints: BTreeMap<[String; 2], Endpoint> = BTreeMap::new();
+    for family in families {
+        let Some((_, field)) = FIGURES.iter().find(|(name, _)| *name == family.name()) else { continue };
+        for metric in family.get_metric() {
+            // Series dropped by write relabeling are not lost.
+            if metric
+                .get_label()
+                .iter()
+                .any(|label| (label.name(), label.value()) == ("reason", "dropped_series"))
+            {
+                continue;
+            }
+            let label = |names: &[&str]| {
+                let found = metric.get_label().iter().find(|label| names.contains(&label.name()));
+                found.map(|label| label.value().to_owned())
+            };
+            // The label names follow Alloy and differ between writers.
+            let kind = label(&["data_type"]);
+            let name = label(&["remote_name", "endpoint"]);
+            let name = match (name, &kind) {
+                (Some(name), Some(kind)) => Some(format!("{kind} to {name}")),
+                (name, kind) => name.or_else(|| kind.clone()),
+            };
+            let (Some(id), Some(name)) = (label(&["component_id"]), name) else { continue };
+            let path = label(&["component_path"]).unwrap_or_default();
+            let component = format!("{path}/{id}").trim_start_matches('/').to_owned();
+            let endpoint = endpoints.entry([component, name]).or_default();
+            if let Some(url) = label(&["url", "host"]) {
+                endpoint.url = syntax::without_passwords(&url).into_owned();
+            }
+            let has_lines =
+                ["loki_", "collector_queue_"].iter().any(|start| family.name().starts_with(start));
+            endpoint.items = match kind.as_deref() {
+                Some("traces") => "spans",
+                Some("metrics") => "data points",
+                Some(_) => "log records",
+                None if family.name().starts_with("pyroscope_") => "profiles",
+                None if has_lines || endpoint.items == "log entries" => "log entries",
+                None => "samples",
+            };
+            // A metric is either a counter or a gauge, so the other value is 0.
+            let value = metric.get_counter().get_value() + metric.get_gauge().get_value();
+            *endpoint.figures.entry(field).or_default() += value;
+        }
+    }
+    endpoints.into_iter().map(|([component, name], endpoint)| shown(&component, &name, &endpoint)).collect()
+}
+
+fn shown(component: &str, name: &str, endpoint: &Endpoint) -> Value {
+    let count = |field: &str| endpoint.figures.get(field).copied().unwrap_or_default().max(0.0) as u64;
+    let (newest, newest_sent) = (count("newest"), count("newestSent"));
+    let arrived = count("attempts").saturating_sub(count("retried") + count("failed"));
+    json!({
+        "component": component,
+        "name": name,
+        "url": if endpoint.url.is_empty() { name } else { &endpoint.url },
+        "items": endpoint.items,
+        "sentSamples": arrived + count("sent"),
+        "waitingSamples": count("pending") + count("onDisk"),
+        "heldSamples": count("held"),
+        "diskBytes": count("diskBytes"),
+        "diskMaxBytes": count("diskMaxBytes"),
+        "lostSamples": count("lost") + count("failed"),
+        "behindSeconds": (newest_sent > 0).then(|| newest.saturating_sub(newest_sent)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus::{IntCounter, IntGauge, Opts, Registry};
+
+    use super::*;
+
+    #[test]
+    fn an_endpoint_has_its_own_message() {
+        let both = "endpoint a: refused; later; endpoint b: status 500";
+        assert_eq!(["a", "b", "c"].map(|name| about(name, both)), ["refused; later", "status 500", ""]);
+        assert_eq!(about("a", "delivering"), "delivering");
+    }
+
+    #[test]
+    fn each_kind_of_telemetry_is_an_endpoint() {
+        let registry = Registry::new();
+        for (name, kind, value) in [
+            ("otelcol_exporter_sent_spans_total", "traces", 7),
+            ("collector_queue_pending", "traces", 2),
+            ("otelcol_exporter_send_failed_log_records_total", "logs", 3),
+        ] {
+            let opts = Opts::new(name, "x").const_label("component_id", "e").const_label("data_type", kind);
+            let gauge = IntGauge::with_opts(opts.const_label("url", "http://tempo:4317")).unwrap();
+            gauge.set(value);
+            registry.register(Box::new(gauge)).unwrap();
+        }
+        let endpoints = endpoints(&registry.gather());
+        let of = |at: usize| {
+            ["name", "items", "sentSamples", "waitingSamples", "lostSamples"]
+                .map(|f| endpoints[at][f].clone())
+        };
+        assert_eq!(json!(of(0)), json!(["logs", "log records", 0, 0, 3]));
+        assert_eq!(json!(of(1)), json!(["traces", "spans", 7, 2, 0]));
+    }
+
+    #[test]
+    fn an_endpoint_is_made_of_its_metrics() {
+        let registry = Registry::new();
+        let opts = |name: &str| {
+            Opts::new(name, "x")
+                .const_label("component_id", "w")
+                .const_label("remote_name", "n")
+                .const_label("url", "http://r")
+        };
+        for (name, value) in [
+            ("prometheus_remote_storage_samples_pending", 5),
+            ("collector_remote_write_held_samples", 2),
+            ("collector_remote_write_disk_samples", 7),
+            ("prometheus_remote_storage_queue_highest_timestamp_seconds", 100),
+            ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", 70),
+            ("something_else", 1),
+        ] {
+            let gauge = IntGauge::with_opts(opts(name)).unwrap();
+            gauge.set(value);
+            registry.register(Box::new(gauge)).unwrap();
+        }
+        for (name, value) in [("total", 20), ("retried_total", 6), ("failed_total", 3)] {
+            let name = format!("prometheus_remote_storage_samples_{name}");
+            let counter = IntCounter::with_opts(opts(&name)).unwrap();
+            counter.inc_by(value);
+            registry.register(Box::new(counter)).unwrap();
+        }
+        let expected = json!([{
+            "component": "w", "name": "n", "url": "http://r", "items": "samples", "sentSamples": 11, "waitingSamples": 12, "heldSamples": 2, "diskBytes": 0, "diskMaxBytes": 0,
+            "lostSamples": 3, "behindSeconds": 30,
+        }]);
+        assert_eq!(Value::from(endpoints(&registry.gather())), expected);
+    }
+}

@@ -1,0 +1,337 @@
+//! `/api/v1/cluster/flows`: the items received, sent, queued and lost in the last half hour, by kind, and the
+//! growth of disk queues. It is recorded continuously, so that the start of a problem is visible afterwards.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use parking_lot::Mutex;
+use runtime::Controller;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::api::{asking, delivery};
+use crate::{Api, answered, success};
+
+/// The kind of the peer request.
+const KIND: &str = "flows";
+/// The length of a step in seconds. Steps are aligned on all nodes, so that they can be summed.
+const STEP: u64 = 30;
+const STEPS: u64 = 60;
+/// How long the latest step is hidden, so that it includes nodes whose clock is slightly behind.
+const LATE: Duration = Duration::from_secs(2);
+/// A component may route each of these to different receivers, so the count per receiver is unknown.
+pub(crate) const OPEN_TELEMETRY: [&str; 3] = ["spans", "data points", "log records"];
+/// A disk queue is reported if it will be full within this many seconds: one week.
+const SOON: u64 = 7 * 24 * 3600;
+/// The number of steps used to estimate disk growth.
+const TREND: usize = 10;
+
+/// The counts of one kind of item in one step.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Flow {
+    /// Emitted by source components.
+    pub came: u64,
+    /// Accepted by destinations.
+    pub sent: u64,
+    /// Dropped, merged or buffered by intermediate components. Negative if they released buffered items. Not
+    /// measured for OpenTelemetry items.
+    pub left_out: i64,
+    pub lost: u64,
+    /// Queued at the end of the step.
+    pub waiting: u64,
+}
+
+impl Flow {
+    fn add(&mut self, other: Self) {
+        self.came += other.came;
+        self.sent += other.sent;
+        self.left_out += other.left_out;
+        self.lost += other.lost;
+        self.waiting += other.waiting;
+    }
+}
+
+/// Flows by kind of item, and by step number since the epoch.
+type Steps = BTreeMap<String, BTreeMap<u64, Flow>>;
+/// A component or endpoint, and the name of its counter.
+type Counter = (String, String);
+
+/// A component's position in the pipeline.
+struct Way {
+    takes_data: bool,
+    /// The components that it forwards to.
+    to: Vec<String>,
+}
+
+/// A cloneable handle to the flow history.
+#[derive(Clone, Default)]
+pub struct Flows(Arc<Mutex<Noted>>);
+
+#[derive(Default)]
+struct Noted {
+    steps: Steps,
+    /// The counter values at the end of the last step.
+    counted: HashMap<Counter, u64>,
+    /// Bytes on disk at the end of each of the last steps, the newest last.
+    disks: VecDeque<HashMap<Counter, u64>>,
+}
+
+impl Flows {
+    /// Records a step periodically until the controller stops.
+    pub async fn run(self, controller: Controller) {
+        loop {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            let number = now.as_secs() / STEP + 1;
+            let rest = Duration::from_secs(number * STEP).saturating_sub(now);
+            tokio::select! {
+                () = tokio::time::sleep(rest) => {}
+                () = controller.stopped() => return,
+            }
+            let (flows, controller) = (self.clone(), controller.clone());
+            // Reading all metrics may take some milliseconds.
+            let _ = tokio::task::spawn_blocking(move || flows.note(number, &controller)).await;
+        }
+    }
+
+    fn note(&self, number: u64, controller: &Controller) {
+        let ways = controller.components().into_iter();
+        let ways = ways.map(|one| (one.id, Way { takes_data: one.takes_data, to: one.receivers }));
+        let endpoints = delivery::own(controller, self);
+        self.0.lock().note(number, &ways.collect(), &controller.sent(), &endpoints);
+    }
+
+    /// Estimates the seconds until an endpoint's disk queue is full at its current growth rate.
+    pub(crate) fn full_in(&self, component: &str, endpoint: &str, most: u64) -> Option<u64> {
+        let noted = self.0.lock();
+        let key = (component.to_owned(), endpoint.to_owned());
+        let mut known =
+            noted.disks.iter().enumerate().filter_map(|(at, disks)| Some((at, *disks.get(&key)?)));
+        let (begun, first) = known.next()?;
+        let (ended, last) = known.next_back()?;
+        let (grown, seconds) =
+            (last.checked_sub(first).filter(|grown| *grown > 0)?, (ended - begun) as u64 * STEP);
+        let rest = most.checked_sub(last)?;
+        Some((rest as f64 / grown as f64 * seconds as f64) as u64).filter(|seconds| *seconds < SOON)
+    }
+
+    fn own(&self) -> Steps {
+        self.0.lock().steps.clone()
+    }
+}
+
+impl Noted {
+    fn note(
+        &mut self,
+        number: u64,
+        ways: &HashMap<String, Way>,
+        sent: &[(String, Vec<(&'static str, u64)>)],
+        endpoints: &[Value],
+    ) {
+        let before = std::mem::take(&mut self.counted);
+        // A total below `least(before)` means that the counter was reset.
+        let mut grown = |of: &str, what: &str, total: u64, least: fn(u64) -> u64| {
+            let key = (of.to_owned(), what.to_owned());
+            let since = before.get(&key).copied().filter(|before| least(*before) <= total).unwrap_or(0);
+            self.counted.insert(key, total.max(since));
+            total.saturating_sub(since)
+        };
+        // Record zeros for kinds that have stopped flowing.
+        let known = self.steps.keys().map(|kind| (kind.clone(), Flow::default()));
+        let mut flows: BTreeMap<String, Flow> = known.collect();
+        let went: Vec<(&str, &str, u64)> = sent
+            .iter()
+            .flat_map(|(id, kinds)| kinds.iter().map(move |(kind, total)| (&**id, *kind, *total)))
+            .map(|(id, kind, total)| (id, kind, grown(id, kind, total, |before| before)))
+            .collect();
+        let mut got = HashMap::<(&str, &str), u64>::new();
+        for (id, kind, count) in &went {
+            for to in ways.get(*id).into_iter().flat_map(|way| &way.to) {
+                *got.entry((to, kind)).or_default() += count;
+            }
+        }
+        for (id, kind, count) in went {
+            let flow = flows.entry(kind.to_owned()).or_default();
+            if ways.get(id).is_none_or(|way| !way.takes_data) {
+                flow.came += count;
+            } else if let Some(got) = got.get(&(id, kind)).filter(|_| !OPEN_TELEMETRY.contains(&kind)) {
+                flow.left_out += *got as i64 - count as i64;
+            }
+        }
+        let mut disks = HashMap::new();
+        for endpoint in endpoints {
+            let word = |name: &str| endpoint[name].as_str().unwrap_or_default();
+            let figure = |name: &str| endpoint[name].as_u64().unwrap_or_default();
+            let of = format!("{} {}", word("component"), word("name"));
+            let flow = flows.entry(word("items").to_owned()).or_default();
+            // In-flight items count as sent until they fail, so this total can decrease.
+            flow.sent += grown(&of, "sent", figure("sentSamples"), |before| before / 2);
+            flow.lost += grown(&of, "lost", figure("lostSamples"), |before| before);
+            flow.waiting += figure("waitingSamples");
+            disks.insert((word("component").to_owned(), word("name").to_owned()), figure("diskBytes"));
+        }
+        self.disks.push_back(disks);
+        self.disks.drain(..self.disks.len().saturating_sub(TREND));
+        for (kind, flow) in flows {
+            self.steps.entry(kind).or_default().insert(number, flow);
+        }
+        self.steps.retain(|_, steps| {
+            *steps = steps.split_off(&(number + 1).saturating_sub(STEPS));
+            steps.values().any(|flow| *flow != Flow::default())
+        });
+    }
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+    let flows = api.flows.clone();
+    cluster.on_request(KIND, move |_| {
+        let own = flows.own();
+        async move { serde_json::to_vec(&own).map(Bytes::from).map_err(|error| error.to_string()) }
+    });
+}
+
+/// Handles `/api/v1/cluster/flows`.
+pub(crate) async fn list(State(api): State<Api>) -> Response {
+    let data = api.data.clone();
+    let answer = async move {
+        let (steps, warnings) = everywhere(&api).await;
+        let step = |(number, flow): (u64, Flow)| {
+            let mut shown = json!(flow);
+            shown["time"] = (number * STEP).into();
+            shown
+        };
+        let flows: BTreeMap<String, Vec<Value>> =
+            steps.into_iter().map(|(kind, steps)| (kind, steps.into_iter().map(step).collect())).collect();
+        Json(success(json!({ "stepSeconds": STEP, "flows": flows }), warnings)).into_response()
+    };
+    answered(&data, answer).await
+}
+
+/// Returns the summed flows of all nodes, and warnings for those that did not respond.
+pub(crate) async fn everywhere(api: &Api) -> (Steps, Vec<String>) {
+    let mut all = api.flows.own();
+    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "what flows").await;
+    answers.into_iter().for_each(|(_, theirs)| merge(&mut all, theirs));
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let last = now.saturating_sub(LATE).as_secs() / STEP;
+    all.values_mut().for_each(|steps| steps.retain(|number, _| *number <= last));
+    all.retain(|_, steps| !steps.is_empty());
+    (all, warnings)
+}
+
+fn merge(all: &mut Steps, other: Steps) {
+    for (kind, steps) in other {
+        let known = all.entry(kind).or_default();
+        steps.into_iter().for_each(|(number, flow)| known.entry(number).or_default().add(flow));
+    }
+}
+
+/// The summary of one kind of item for the UI.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Summary {
+    /// The rate per second over the last two steps, which cover most scrape intervals.
+    pub came: f64,
+    pub sent: f64,
+    /// Sent in each step.
+    pub history: Vec<u64>,
+    /// Queued at the end of the last step.
+    pub waiting: u64,
+    /// The total over all steps.
+    pub left_out: u64,
+    pub lost: u64,
+}
+
+impl Summary {
+    /// Returns `None` if there are no steps.
+    pub fn of(steps: &BTreeMap<u64, Flow>) -> Option<Self> {
+        let last = steps.values().next_back()?;
+        let latest: Vec<&Flow> = steps.values().rev().take(2).collect();
+        let per_second = |count: fn(&Flow) -> u64| {
+            let sum: u64 = latest.iter().map(|flow| count(flow)).sum();
+            sum as f64 / (latest.len() as u64 * STEP) as f64
+        };
+        Some(Self {
+            came: per_second(|flow| flow.came),
+            sent: per_second(|flow| flow.sent),
+            history: steps.values().map(|flow| flow.sent).collect(),
+            waiting: last.waiting,
+            left_out: steps.values().map(|flow| flow.left_out).sum::<i64>().max(0) as u64,
+            lost: steps.values().map(|flow| flow.lost).sum(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ways() -> HashMap<String, Way> {
+        let way = |(from, to, takes_data): (&str, &str, bool)| {
+            (from.to_owned(), Way { takes_data, to: vec![to.to_owned()] })
+        };
+        [("scrape", "relabel", false), ("relabel", "write", true)].map(way).into()
+    }
+
+    fn sent(scrape: u64, relabel: u64) -> Vec<(String, Vec<(&'static str, u64)>)> {
+        vec![
+            ("scrape".to_owned(), vec![("samples", scrape)]),
+            ("relabel".to_owned(), vec![("samples", relabel)]),
+        ]
+    }
+
+    fn endpoint(sent: u64, waiting: u64, disk: u64) -> Value {
+        json!({
+            "component": "write", "name": "a", "items": "samples", "sentSamples": sent, "waitingSamples": waiting,
+            "lostSamples": 3, "diskBytes": disk,
+        })
+    }
+
+    #[test]
+    fn a_step_has_what_came_was_left_out_and_arrived_since_the_last() {
+        let mut noted = Noted::default();
+        noted.note(100, &ways(), &sent(1000, 800), &[endpoint(700, 100, 0)]);
+        noted.note(101, &ways(), &sent(1600, 1300), &[endpoint(1300, 0, 0)]);
+        let steps = &noted.steps["samples"];
+        assert_eq!(steps[&100], Flow { came: 1000, sent: 700, left_out: 200, lost: 3, waiting: 100 });
+        assert_eq!(steps[&101], Flow { came: 600, sent: 600, left_out: 100, lost: 0, waiting: 0 });
+        let summary = Summary::of(steps).unwrap();
+        assert_eq!((summary.came, summary.left_out, summary.lost), (1600.0 / 60.0, 300, 3));
+        // The source was rebuilt, and some items that counted as sent have failed.
+        noted.note(102, &ways(), &sent(50, 50), &[endpoint(1250, 0, 0)]);
+        noted.note(103, &ways(), &sent(50, 50), &[endpoint(1310, 0, 0)]);
+        let steps = &noted.steps["samples"];
+        assert_eq!((steps[&102].came, steps[&102].sent, steps[&103].sent), (50, 0, 10));
+        noted.note(100 + STEPS, &ways(), &sent(50, 50), &[]);
+        assert!(!noted.steps["samples"].contains_key(&100) && noted.steps["samples"].contains_key(&101));
+    }
+
+    #[test]
+    fn a_disk_that_fills_says_when_it_is_full() {
+        let flows = Flows::default();
+        let note = |number, disk| flows.0.lock().note(number, &ways(), &[], &[endpoint(0, 0, disk)]);
+        note(1, 0);
+        assert_eq!(flows.full_in("write", "a", 1000), None);
+        note(2, 100);
+        note(3, 200);
+        assert_eq!(flows.full_in("write", "a", 1000), Some(240));
+        assert_eq!((flows.full_in("write", "b", 1000), flows.full_in("write", "a", 100)), (None, None));
+    }
+
+    #[test]
+    fn nodes_are_added_up_step_by_step() {
+        let of = |number, sent| -> Steps {
+            [("samples".to_owned(), [(number, Flow { sent, ..Flow::default() })].into())].into()
+        };
+        let mut all = of(7, 10);
+        merge(&mut all, of(7, 5));
+        merge(&mut all, of(8, 1));
+        assert_eq!(all["samples"].values().map(|flow| flow.sent).collect::<Vec<_>>(), [15, 1]);
+    }
+}

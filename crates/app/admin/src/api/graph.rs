@@ -1,0 +1,112 @@
+//! `/api/v0/web/graph`: streams each component's throughput in the format of Alloy's UI
+//! (`internal/web/api/api.go`, `graph`).
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use crate::api::watch::{ALLOY_END, LOOK, VIEWERS, flowing};
+use crate::{Api, bad_request};
+
+/// The default of `window`, the seconds between two updates.
+const WINDOW: u64 = 5;
+const MAX_WINDOW: u64 = 60;
+/// Kinds of items, with Alloy's names for them (`internal/service/livedebugging/data.go`).
+const TYPES: [(&str, &str); 5] = [
+    ("samples", "prometheus_metric"),
+    ("log entries", "loki_log"),
+    ("spans", "otel_trace"),
+    ("data points", "otel_metric"),
+    ("log records", "otel_log"),
+];
+
+/// The query parameters.
+#[derive(Deserialize)]
+pub(crate) struct Asked {
+    window: Option<String>,
+}
+
+type Sent = HashMap<(String, &'static str), u64>;
+
+/// Streams the rates of the components in the root module.
+pub(crate) async fn all(state: State<Api>, asked: Query<Asked>) -> Response {
+    of_module(state, Path(String::new()), asked).await
+}
+
+/// Streams the rates of the components in a module.
+pub(crate) async fn of_module(
+    State(api): State<Api>,
+    Path(module): Path<String>,
+    Query(asked): Query<Asked>,
+) -> Response {
+    let window = asked.window.as_deref().filter(|window| !window.is_empty()).map_or(Ok(WINDOW), str::parse);
+    let Some(window) = window.ok().filter(|window| (1..=MAX_WINDOW).contains(window)) else {
+        return bad_request(&format!("window must be a number of seconds from 1 to {MAX_WINDOW}"));
+    };
+    let is_there = |component: &runtime::ComponentInfo| component.modules.contains(&module);
+    if !module.is_empty() && !api.controller.components().iter().any(is_there) {
+        return (StatusCode::NOT_FOUND, "no such module\n").into_response();
+    }
+    let Ok(permit) = VIEWERS.try_acquire() else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "too many are looking\n").into_response();
+    };
+    let before = sent(&api, &module);
+    let pieces = futures_util::stream::unfold((api, module, before, permit), move |state| async move {
+        let (api, module, before, permit) = state;
+        let end = Instant::now() + Duration::from_secs(window);
+        while Instant::now() < end {
+            sleep_until(end.min(Instant::now() + LOOK)).await;
+            if api.phase.is_leaving() {
+                return None;
+            }
+        }
+        let now = sent(&api, &module);
+        let text = Value::from(rates(&before, &now, window)).to_string() + ALLOY_END;
+        Some((text, (api, module, now, permit)))
+    });
+    flowing("text/plain; charset=utf-8", pieces)
+}
+
+fn sent(api: &Api, module: &str) -> Sent {
+    let is_inside = |id: &str| id.rsplit_once('/').map_or("", |(module, _)| module) == module;
+    let all = api.controller.sent().into_iter().filter(|(id, _)| is_inside(id));
+    all.flat_map(|(id, kinds)| kinds.into_iter().map(move |(kind, total)| ((id.clone(), kind), total)))
+        .collect()
+}
+
+/// Returns the rates of the components that have forwarded anything.
+fn rates(before: &Sent, now: &Sent, seconds: u64) -> Vec<Value> {
+    let rate = |(key, total): (&(String, &'static str), &u64)| {
+        // A rebuilt component's counter restarts at zero.
+        let since = before.get(key).filter(|since| *since <= total).unwrap_or(&0);
+        let count = total - since;
+        let (id, kind) = key;
+        let alloys = TYPES.iter().find(|(known, _)| known == kind).map_or(*kind, |(_, alloys)| alloys);
+        let rate = count as f64 / seconds as f64;
+        (count > 0)
+            .then(|| json!({ "componentID": id, "targetComponentIDs": [], "type": alloys, "rate": rate }))
+    };
+    now.iter().filter_map(rate).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_those_are_told_that_hand_something_on() {
+        let sent = |a, b| -> Sent {
+            [(("a".to_owned(), "samples"), a), (("b".to_owned(), "log entries"), b)].into()
+        };
+        let told = rates(&sent(10, 7), &sent(30, 7), 5);
+        let expected = json!([{ "componentID": "a", "targetComponentIDs": [], "type": "prometheus_metric", "rate": 4.0 }]);
+        assert_eq!(Value::from(told), expected);
+        assert_eq!(rates(&sent(10, 7), &sent(5, 7), 5)[0]["rate"], 1.0, "it was built anew");
+    }
+}

@@ -1,0 +1,325 @@
+//! Searches targets for the UI. Each node filters its own targets and returns counts and the first rows, so a
+//! page stays cheap with any number of targets.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::body::Bytes;
+use cluster::{Cluster, domain_without_rank};
+use component::is_part;
+use model::Labels;
+use scrape::{Health, Status, Target, TargetBoard, shown_labels};
+use serde::{Deserialize, Serialize};
+
+use crate::Api;
+use crate::api::{asking, targets};
+
+/// The kind of the peer request.
+const KIND: &str = "target listing";
+/// The maximum number of failure causes per job and node.
+const MAX_CAUSES: usize = 100;
+/// The maximum size of the labels in a row. The target's page shows all of them.
+const LABELS: usize = 400;
+/// The maximum number of rows from one node.
+const MAX_ROWS: usize = 100_000;
+
+/// A target filter. Empty fields match everything.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Wanted {
+    /// Lowercase text to find in the URL, labels or error.
+    pub q: String,
+    pub job: String,
+    pub node: String,
+    pub pool: String,
+    pub health: String,
+    /// The key, in hexadecimal.
+    pub key: String,
+    /// The exact URL.
+    pub url: String,
+    /// The number of rows to return.
+    pub rows: usize,
+    pub order: Order,
+    /// Whether rows include the target's full API representation.
+    pub is_whole: bool,
+}
+
+/// The sort order. Ties are sorted by URL.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub(crate) enum Order {
+    #[default]
+    Down,
+    Slowest,
+    Largest,
+}
+
+impl Order {
+    /// Parses the `sort` query parameter.
+    pub fn named(sort: &str) -> Option<Self> {
+        match sort {
+            "" | "health" => Some(Self::Down),
+            "duration" => Some(Self::Slowest),
+            "samples" => Some(Self::Largest),
+            _ => None,
+        }
+    }
+
+    fn rank(self, health: &str, took_ms: u128, samples: usize) -> Reverse<u128> {
+        Reverse(match self {
+            Self::Down => (health == Health::Down.as_str()).into(),
+            Self::Slowest => took_ms,
+            Self::Largest => samples as u128,
+        })
+    }
+}
+
+/// The result of a search.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Listing {
+    pub all: usize,
+    /// The number of matches, ignoring the health filter.
+    pub found: usize,
+    /// How many of those are down.
+    pub down: usize,
+    /// The number of matches, including the health filter.
+    pub shown: usize,
+    pub jobs: BTreeSet<String>,
+    pub pools: BTreeSet<String>,
+    /// Failures by job and cause.
+    pub causes: BTreeMap<String, BTreeMap<String, usize>>,
+    /// The first rows.
+    pub rows: Vec<Row>,
+}
+
+/// A target.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default)]
+pub(crate) struct Row {
+    pub pool: String,
+    pub key: String,
+    pub url: String,
+    pub job: String,
+    pub instance: String,
+    /// The labels other than `job`.
+    pub labels: String,
+    pub health: String,
+    pub error: String,
+    pub took_ms: u64,
+    pub samples: usize,
+    /// Milliseconds since the epoch; 0 if it was not scraped yet.
+    pub last_ms: i64,
+    /// When its health last changed, or 0 if unknown.
+    pub since_ms: i64,
+    pub node: String,
+    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
+    pub whole: serde_json::Value,
+}
+
+impl Row {
+    fn rank(&self, order: Order) -> impl Ord {
+        (order.rank(&self.health, self.took_ms.into(), self.samples), &self.url, &self.node)
+    }
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+    let (board, name, data) = (api.targets.clone(), api.name.clone(), api.data.clone());
+    cluster.on_request(KIND, move |wanted: Bytes| {
+        let (board, name, data) = (board.clone(), name.clone(), data.clone());
+        async move {
+            let find = move || {
+                let wanted: Wanted = serde_json::from_slice(&wanted).map_err(|error| error.to_string())?;
+                serde_json::to_vec(&own(&board, &name, &wanted))
+                    .map(Bytes::from)
+                    .map_err(|error| error.to_string())
+            };
+            data.spawn_blocking(find).await.map_err(|error| error.to_string())?
+        }
+    });
+}
+
+/// Searches all nodes, and returns warnings for those that did not respond.
+pub(crate) async fn everywhere(api: &Api, wanted: &Wanted) -> (Listing, Vec<String>) {
+    let mut listing = own(&api.targets, &api.name, wanted);
+    let question = serde_json::to_vec(wanted).unwrap_or_default();
+    let (answers, warnings) = asking::others(api, KIND, question.into(), "its targets").await;
+    answers.into_iter().for_each(|(_, theirs)| listing.add(theirs));
+    listing.rows.sort_by(|a, b| a.rank(wanted.order).cmp(&b.rank(wanted.order)));
+    listing.rows.truncate(wanted.rows);
+    (listing, warnings)
+}
+
+impl Listing {
+    fn add(&mut self, other: Self) {
+        self.all += other.all;
+        self.found += other.found;
+        self.down += other.down;
+        self.shown += other.shown;
+        self.jobs.extend(other.jobs);
+        self.pools.extend(other.pools);
+        for (job, causes) in other.causes {
+            let known = self.causes.entry(job).or_default();
+            causes.into_iter().for_each(|(cause, count)| *known.entry(cause).or_default() += count);
+        }
+        self.rows.extend(other.rows);
+    }
+
+    fn take<'a>(
+        &mut self,
+        target: &'a Target,
+        status: Status,
+        pool: &'a str,
+        wanted: &Wanted,
+    ) -> Option<Found<'a>> {
+        let job = target.labels.get("job").unwrap_or_default();
+        self.all += 1;
+        if !self.jobs.contains(job) {
+            self.jobs.insert(job.to_owned());
+        }
+        let fits = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
+        let is_it = fits(&wanted.job, job)
+            && (wanted.pool.is_empty()
+                || pool == wanted.pool
+                || is_part(domain_without_rank(pool), &wanted.pool))
+            && fits(&wanted.url, &target.url)
+            && (wanted.key.is_empty() || wanted.key == format!("{:016x}", target.key))
+            && (wanted.q.is_empty() || has(target, &status.last_error, &wanted.q));
+        if !is_it {
+            return None;
+        }
+        self.found += 1;
+        if status.health == Health::Down {
+            self.down += 1;
+            let causes = self.causes.entry(job.to_owned()).or_default();
+            let cause = cause(&target.url, &status.last_error);
+            if causes.len() < MAX_CAUSES || causes.contains_key(&cause) {
+                *causes.entry(cause).or_default() += 1;
+            }
+        }
+        let is_shown = fits(&wanted.health, status.health.as_str());
+        self.shown += usize::from(is_shown);
+        is_shown.then_some(Found { target, status, pool })
+    }
+}
+
+/// A matching target.
+struct Found<'a> {
+    target: &'a Target,
+    status: Status,
+    pool: &'a str,
+}
+
+fn own(board: &TargetBoard, name: &str, wanted: &Wanted) -> Listing {
+    let mut listing = Listing::default();
+    if !wanted.node.is_empty() && wanted.node != name {
+        return listing;
+    }
+    let pools = board.pools();
+    let mut found = Vec::new();
+    for pool in &pools {
+        listing.pools.insert(pool.pool.clone());
+        for target in pool.targets.iter() {
+            let status = target.status();
+            if status.owned {
+                found.extend(listing.take(target, status, &pool.pool, wanted));
+            }
+        }
+    }
+    found.sort_by(|a, b| {
+        let rank = |Found { status, .. }: &Found<'_>| {
+            wanted.order.rank(status.health.as_str(), status.last_duration.as_millis(), status.samples)
+        };
+        (rank(a), &a.target.url).cmp(&(rank(b), &b.target.url))
+    });
+    listing.rows =
+        found.into_iter().take(wanted.rows.min(MAX_ROWS)).map(|found| found.row(name, wanted)).collect();
+    listing
+}
+
+impl Found<'_> {
+    fn row(self, node: &str, wanted: &Wanted) -> Row {
+        let Self { target, status, pool } = self;
+        let labels = shown_labels(&target.labels);
+        Row {
+            pool: pool.to_owned(),
+            key: format!("{:016x}", target.key),
+            url: target.url.to_string(),
+            job: target.labels.get("job").unwrap_or_default().to_owned(),
+            instance: labels.get("instance").unwrap_or_default().to_owned(),
+            labels: others(&labels),
+            health: status.health.as_str().to_owned(),
+            error: status.last_error.into(),
+            took_ms: u64::try_from(status.last_duration.as_millis()).unwrap_or(u64::MAX),
+            samples: status.samples,
+            last_ms: status.last_scrape,
+            since_ms: status.since,
+            node: node.to_owned(),
+            whole: wanted.is_whole.then(|| targets::known(pool, target)).into(),
+        }
+    }
+}
+
+/// All labels but the job.
+fn others(labels: &Labels) -> String {
+    let others = labels.iter().filter(|(name, _)| *name != "job");
+    let text = others.map(|(name, value)| format!("{name}={value:?}")).collect::<Vec<_>>().join(", ");
+    let end = text.floor_char_boundary(LABELS);
+    if end < text.len() { format!("{}…", &text[..end]) } else { text }
+}
+
+/// Whether all words occur in a target's URL, displayed labels or error.
+fn has(target: &Target, error: &str, wanted: &str) -> bool {
+    has_words(&format!("{} {error} {}", target.url, shown_labels(&target.labels)), wanted)
+}
+
+/// Whether a text contains all words, ignoring case and optionally quotes.
+pub(crate) fn has_words(text: &str, wanted: &str) -> bool {
+    let text = text.to_lowercase();
+    let plain = text.replace(['"', '\\'], "");
+    wanted.to_lowercase().split_whitespace().all(|word| text.contains(word) || plain.contains(word))
+}
+
+/// Removes the target's address from an error, so that equal causes are grouped.
+fn cause(url: &str, error: &str) -> String {
+    let place = url.split_once("://").map_or(url, |(_, rest)| rest).split('/').next().unwrap_or_default();
+    error.replace(url, "…").replace(place, "…").trim_start_matches("…: ").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_of_one_cause_are_counted_together() {
+        let error = |host: &str| {
+            cause(
+                &format!("http://{host}:80/metrics"),
+                &format!("http://{host}:80/metrics: connect: {host}:80: refused"),
+            )
+        };
+        assert_eq!(
+            (error("h1"), error("h2")),
+            ("connect: …: refused".to_owned(), "connect: …: refused".to_owned())
+        );
+    }
+
+    #[test]
+    fn listings_of_several_nodes_are_one() {
+        let row = |url: &str, health: &str| Row {
+            url: url.to_owned(),
+            health: health.to_owned(),
+            ..Row::default()
+        };
+        let of = |rows: Vec<Row>| Listing {
+            found: rows.len(),
+            causes: [("a".to_owned(), [("x".to_owned(), 1)].into())].into(),
+            rows,
+            ..Listing::default()
+        };
+        let mut all = of(vec![row("a", "up")]);
+        all.add(of(vec![row("b", "down")]));
+        all.rows.sort_by(|a, b| a.rank(Order::Down).cmp(&b.rank(Order::Down)));
+        assert_eq!((all.found, all.causes["a"]["x"], &*all.rows[0].url), (2, 2, "b"));
+    }
+}

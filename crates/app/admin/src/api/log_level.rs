@@ -1,0 +1,111 @@
+//! `/-/log-level`: reads and sets the log level at run time. Only local clients and cluster nodes may set it,
+//! because `debug` could fill a disk and `error` could hide an attacker's activity.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use axum::extract::{Query, Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use cluster::Channel;
+use serde::Deserialize;
+use serde_json::json;
+use tracing::Level;
+
+use crate::{Api, bad_request, failed};
+use self_telemetry::logging::Logging;
+use syntax::go_duration;
+
+/// The default duration of an override, so that a forgotten `debug` cannot fill a disk.
+const LASTING: Duration = Duration::from_secs(600);
+/// Headers that indicate a proxied request, whose client may be remote.
+const PROXIED: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+
+/// The query parameters.
+#[derive(Deserialize)]
+pub struct Wish {
+    /// `error`, `warn`, `info`, `debug`; `configured` for the one of the `logging` block.
+    level: String,
+    /// The duration of the override; 0 for until the next restart.
+    #[serde(rename = "for")]
+    lasting: Option<String>,
+}
+
+/// Returns the current level.
+pub async fn show(State(api): State<Api>) -> Response {
+    shown(&api.logging)
+}
+
+/// Sets the level. It uses `PUT`, which a browser does not send cross-origin without a preflight.
+pub async fn set(
+    State(api): State<Api>,
+    Extension(from): Extension<SocketAddr>,
+    wish: Query<Wish>,
+    request: Request,
+) -> Response {
+    let is_node =
+        request.extensions().get::<Channel>().is_some_and(|channel| matches!(channel, Channel::Verified));
+    if !is_node && !is_here(from.ip(), request.headers()) {
+        let why =
+            "the log's level can be set from this machine only, or with a client certificate of the cluster";
+        return failed(StatusCode::FORBIDDEN, "forbidden", why);
+    }
+    let lasting = match wish.lasting.as_deref().map(go_duration) {
+        None => LASTING,
+        Some(Ok(lasting)) => lasting,
+        Some(Err(error)) => return bad_request(&format!("for: {error}")),
+    };
+    let level = match wish.level.as_str() {
+        "error" => Level::ERROR,
+        "warn" => Level::WARN,
+        "info" => Level::INFO,
+        "debug" => Level::DEBUG,
+        "configured" => {
+            api.logging.reset_level();
+            tracing::info!(from = %from.ip(), "the log has the level of the configuration again");
+            return shown(&api.logging);
+        }
+        other => {
+            return bad_request(&format!("level: {other:?} is none of error, warn, info, debug, configured"));
+        }
+    };
+    // Log the change before the new level can hide it.
+    let seconds = lasting.as_secs();
+    tracing::info!(to = wish.level, seconds, from = %from.ip(), "the log's level is set");
+    api.logging.set_level(level, (!lasting.is_zero()).then_some(lasting));
+    shown(&api.logging)
+}
+
+fn shown(logging: &Logging) -> Response {
+    let now = logging.level();
+    let left = now.left.map(|left| left.as_secs());
+    Json(json!({ "status": "success", "data": { "level": now.level, "configured": now.configured, "secondsLeft": left } })).into_response()
+}
+
+/// Whether a request was sent on this machine, by its address: loopback or that of an interface.
+fn is_here(from: IpAddr, headers: &HeaderMap) -> bool {
+    if PROXIED.iter().any(|name| headers.contains_key(*name)) {
+        return false;
+    }
+    let from = from.to_canonical();
+    from.is_loopback()
+        || if_addrs::get_if_addrs().is_ok_and(|own| own.iter().any(|interface| interface.ip() == from))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn others_and_those_behind_a_proxy_are_not_here() {
+        let here = |from: &str| is_here(from.parse().unwrap(), &HeaderMap::new());
+        assert!(here("127.0.0.1") && here("::1") && here("::ffff:127.0.0.1"));
+        assert!(!here("192.0.2.1") && !here("2001:db8::1"));
+        let proxied = HeaderMap::from_iter([(
+            http::HeaderName::from_static("x-forwarded-for"),
+            http::HeaderValue::from_static("192.0.2.1"),
+        )]);
+        assert!(!is_here(IpAddr::from([127, 0, 0, 1]), &proxied));
+    }
+}

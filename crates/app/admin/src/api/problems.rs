@@ -1,0 +1,367 @@
+//! `/api/v1/problems`: this node's problems, most severe first. With `?scope=cluster`, those of all nodes.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::{Duration, SystemTime};
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use component::HealthState;
+use runtime::ComponentInfo;
+use scrape::{Health, PoolTargets};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::api::{asking, delivery};
+use crate::ui::number;
+use crate::{Api, advice, answered, bad_request, success};
+
+/// The kind of the peer request.
+const KIND: &str = "problems";
+
+/// The severity of a problem.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Severity {
+    /// Something has failed.
+    Unhealthy,
+    /// Something works only partly.
+    Degraded,
+}
+
+/// A failure or degradation.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub(crate) struct Problem {
+    pub state: Severity,
+    /// The affected component, or `None` for the configuration or the cluster.
+    pub component: Option<String>,
+    /// A short summary.
+    pub what: String,
+    /// For a component with failing targets: how many are down, and the total.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub down: Option<(u64, u64)>,
+    /// The original error message.
+    pub error: String,
+    /// For a writer: the items queued, and those lost since it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<u64>,
+    /// The estimated seconds until its disk queue is full.
+    #[serde(default, rename = "diskFullInSeconds", skip_serializing_if = "Option::is_none")]
+    pub disk_full_in: Option<u64>,
+    /// A remedy, if the error is recognized.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+    /// Milliseconds since the epoch, if that is known.
+    #[serde(rename = "sinceMs")]
+    pub since_ms: Option<u64>,
+    /// The affected nodes.
+    pub nodes: Vec<String>,
+}
+
+/// The query of a request.
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct Question {
+    scope: String,
+}
+
+impl Problem {
+    pub fn since(&self) -> Option<SystemTime> {
+        Some(SystemTime::UNIX_EPOCH + Duration::from_millis(self.since_ms?))
+    }
+
+    /// Identifies the problem across nodes.
+    fn key(&self) -> (Option<String>, Option<String>) {
+        (self.component.clone(), self.down.is_none().then(|| self.what.clone()))
+    }
+
+    /// Sets the number of failing targets. The problem is unhealthy if all are down, and otherwise degraded.
+    fn count(&mut self, (down, all): (u64, u64)) {
+        self.down = Some((down, all));
+        self.state = if down == all { Severity::Unhealthy } else { Severity::Degraded };
+        self.what = match (down, all) {
+            (1, 1) => "The only target is down".to_owned(),
+            _ if down == all => format!("All {} targets are down", number(all)),
+            (1, _) => format!("1 of {} targets is down", number(all)),
+            _ => format!("{} of {} targets are down", number(down), number(all)),
+        };
+    }
+
+    /// Merges the same problem from another node.
+    fn add(&mut self, other: Self) {
+        if self.nodes.is_empty() {
+            (self.error, self.advice) = (other.error, other.advice);
+        }
+        self.nodes.extend(other.nodes);
+        if let (Some(ours), Some(theirs)) = (self.down, other.down) {
+            self.count((ours.0 + theirs.0, ours.1 + theirs.1));
+        }
+        (self.waiting, self.lost) = (sum(self.waiting, other.waiting), sum(self.lost, other.lost));
+        self.disk_full_in = self.disk_full_in.into_iter().chain(other.disk_full_in).min();
+        self.since_ms = self.since_ms.into_iter().chain(other.since_ms).min();
+    }
+}
+
+fn millis(at: SystemTime) -> Option<u64> {
+    u64::try_from(at.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+    let api = api.clone();
+    // Avoid a reference cycle through the cluster's handler.
+    let api = Api { cluster: None, ..api };
+    cluster.on_request(KIND, move |_| {
+        let api = api.clone();
+        async move {
+            let data = api.data.clone();
+            let encode =
+                move || serde_json::to_vec(&share(&api)).map(Bytes::from).map_err(|error| error.to_string());
+            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
+        }
+    });
+}
+
+/// Handles `/api/v1/problems`.
+pub(crate) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
+    if !["", "node", "cluster"].contains(&question.scope.as_str()) {
+        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", question.scope));
+    }
+    let data = api.data.clone();
+    let answer = async move {
+        let (problems, warnings) = if question.scope == "cluster" {
+            everywhere(&api).await
+        } else {
+            (own_with_data(&api), Vec::new())
+        };
+        Json(success(json!({ "problems": problems }), warnings)).into_response()
+    };
+    answered(&data, answer).await
+}
+
+/// Returns the merged problems of all nodes, and warnings for those that did not respond.
+pub(crate) async fn everywhere(api: &Api) -> (Vec<Problem>, Vec<String>) {
+    let own = share(api);
+    let (answers, warnings) = asking::others::<Vec<Problem>>(api, KIND, Bytes::new(), "its problems").await;
+    let mut all = merged(own.into_iter().chain(answers.into_iter().flat_map(|(_, theirs)| theirs)));
+    all.extend(different_configurations(api));
+    sort(&mut all);
+    (all, warnings)
+}
+
+/// Reports nodes with a different configuration, as during a rollout or after a node was missed.
+fn different_configurations(api: &Api) -> Option<Problem> {
+    let peers = api.cluster.as_ref()?.peers();
+    let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
+        nodes.entry(&peer.config_hash).or_default().push(&peer.name);
+    }
+    let usual = nodes.values().map(Vec::len).max()?;
+    let others = nodes.values().filter(|nodes| nodes.len() < usual).flatten();
+    let mut others: Vec<String> = others.map(|name| (*name).to_owned()).collect();
+    if nodes.len() > 1 && others.is_empty() {
+        others = peers.iter().map(|peer| peer.name.clone()).collect();
+    }
+    let error = format!("there are {} different configurations in the cluster", nodes.len());
+    let what = "Nodes run another configuration than the others";
+    let found = problem(api, Severity::Degraded, None, what, error, None);
+    (nodes.len() > 1).then_some(Problem { nodes: others, ..found })
+}
+
+/// Returns this node's problems for merging. Healthy clustered pools are included with an empty node list, so
+/// that their targets count toward the cluster's totals.
+fn share(api: &Api) -> Vec<Problem> {
+    let mut problems = own_with_data(api);
+    for pool in api.targets.pools().iter().filter(|pool| pool.is_shared) {
+        let targets = of_targets(api, pool);
+        problems.extend(targets.nodes.is_empty().then_some(targets));
+    }
+    problems
+}
+
+/// Merges equal problems from several nodes.
+fn merged(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
+    let mut all = BTreeMap::<_, Problem>::new();
+    for problem in problems {
+        match all.get_mut(&problem.key()) {
+            Some(known) => known.add(problem),
+            None => drop(all.insert(problem.key(), problem)),
+        }
+    }
+    let mut all: Vec<Problem> = all.into_values().filter(|problem| !problem.nodes.is_empty()).collect();
+    all.iter_mut().for_each(|problem| problem.nodes.sort_unstable());
+    all
+}
+
+/// Sorts by severity, then newest first.
+fn sort(problems: &mut [Problem]) {
+    problems.sort_by_key(|problem| (problem.state, std::cmp::Reverse(problem.since_ms)));
+}
+
+/// Returns this node's problems.
+pub(crate) fn own(api: &Api) -> Vec<Problem> {
+    let pools = api.targets.pools();
+    let mut problems: Vec<Problem> = pools.iter().map(|pool| of_targets(api, pool)).collect();
+    problems.retain(|problem| !problem.nodes.is_empty());
+    let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
+    let components = api.controller.components();
+    let ids: HashSet<&str> = components.iter().map(|component| &*component.id).collect();
+    for ComponentInfo { id, health, .. } in &components {
+        let message = &health.message;
+        // Skip a module that only repeats the message of one of its components.
+        if message.split_once(": ").is_some_and(|(inner, _)| is_inside(inner, id) && ids.contains(inner)) {
+            continue;
+        }
+        let (state, what) = match health.state {
+            HealthState::Unhealthy if down.contains(id) && message.starts_with("none of ") => continue,
+            HealthState::Unhealthy if message.starts_with("endpoint ") => {
+                (Severity::Unhealthy, "Data does not reach its endpoint")
+            }
+            HealthState::Unhealthy => (Severity::Unhealthy, "A component does not work"),
+            HealthState::Exited => (Severity::Unhealthy, "A component has ended"),
+            _ if health.is_flawed && !down.contains(id) => {
+                (Severity::Degraded, "A component can't do all of its work")
+            }
+            _ => continue,
+        };
+        problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
+    }
+    problems.extend(of_configuration(api));
+    problems.extend(of_cluster(api));
+    sort(&mut problems);
+    problems
+}
+
+fn is_inside(id: &str, module: &str) -> bool {
+    id.strip_prefix(module).is_some_and(|rest| rest.starts_with('/'))
+}
+
+/// Counts this node's failing targets in a pool. The node list is empty if none is down.
+fn of_targets(api: &Api, pool: &PoolTargets) -> Problem {
+    let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
+    let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
+    let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
+    let mut found = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
+    found.count((down.len() as u64, (down.len() + others.len()) as u64));
+    found.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
+    found.nodes.retain(|_| !down.is_empty());
+    found
+}
+
+/// Returns this node's problems with queue statistics, which are slower to compute.
+fn own_with_data(api: &Api) -> Vec<Problem> {
+    let mut problems = own(api);
+    if problems.is_empty() {
+        return problems;
+    }
+    let places: HashMap<String, usize> =
+        problems.iter().enumerate().filter_map(|(at, one)| Some((one.component.clone()?, at))).collect();
+    for endpoint in delivery::own(&api.controller, &api.flows) {
+        if let Some(at) = endpoint["component"].as_str().and_then(|id| places.get(id)) {
+            let problem = &mut problems[*at];
+            problem.waiting = sum(problem.waiting, endpoint["waitingSamples"].as_u64());
+            problem.lost = sum(problem.lost, endpoint["lostSamples"].as_u64());
+            let full_in = endpoint["diskFullInSeconds"].as_u64();
+            problem.disk_full_in = problem.disk_full_in.into_iter().chain(full_in).min();
+        }
+    }
+    problems
+}
+
+fn sum(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    one.into_iter().chain(other).reduce(u64::saturating_add)
+}
+
+fn problem(
+    api: &Api,
+    state: Severity,
+    component: Option<String>,
+    what: &str,
+    error: String,
+    since: Option<SystemTime>,
+) -> Problem {
+    let nodes = vec![api.name.to_string()];
+    Problem {
+        state,
+        component,
+        what: what.to_owned(),
+        down: None,
+        waiting: None,
+        lost: None,
+        disk_full_in: None,
+        advice: advice::on(&error).map(str::to_owned),
+        error,
+        since_ms: since.and_then(millis),
+        nodes,
+    }
+}
+
+/// Reports why this node does not participate in its cluster, with the reason that `/-/ready` gives.
+fn of_cluster(api: &Api) -> Option<Problem> {
+    let cluster = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster))?;
+    let trouble = cluster.trouble()?;
+    let what = "This node takes no part in its cluster, and scrapes nothing that nodes share";
+    Some(problem(api, Severity::Unhealthy, None, what, trouble.to_string(), None))
+}
+
+/// Reports a failure of the last configuration load.
+fn of_configuration(api: &Api) -> Option<Problem> {
+    let loads = api.controller.loads();
+    let status = loads.borrow();
+    let error = status.error.clone()?;
+    let (state, what) = match status.running_hash {
+        _ if status.running_hash == status.attempted_hash => {
+            (Severity::Degraded, "Some of the new configuration can't work, the rest of it runs")
+        }
+        Some(_) => (Severity::Degraded, "A change of the configuration was refused, the one before runs on"),
+        None => (Severity::Unhealthy, "Nothing runs: the configuration was refused"),
+    };
+    let advice = Some("Correct this: the file is read again when it changes.".to_owned());
+    let found = problem(api, state, None, what, error, status.at);
+    Some(Problem { advice: found.advice.or(advice), ..found })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(node: &str, what: &str, since_ms: Option<u64>) -> Problem {
+        Problem {
+            state: Severity::Unhealthy,
+            component: Some("loki.write.a".to_owned()),
+            what: what.to_owned(),
+            down: None,
+            error: node.to_owned(),
+            waiting: None,
+            lost: None,
+            disk_full_in: None,
+            advice: None,
+            since_ms,
+            nodes: node.split_terminator(',').map(str::to_owned).collect(),
+        }
+    }
+
+    #[test]
+    fn what_several_nodes_have_is_one_problem() {
+        let mut all =
+            merged([of("a", "x", Some(5)), of("b", "x", Some(3)), of("c", "x", None), of("b", "y", Some(9))]);
+        sort(&mut all);
+        let seen: Vec<_> = all.iter().map(|one| (&*one.what, one.since_ms, one.nodes.len())).collect();
+        assert_eq!(seen, [("y", Some(9), 1), ("x", Some(3), 3)]);
+    }
+
+    #[test]
+    fn targets_that_are_down_are_counted_among_those_of_all_nodes() {
+        let down = |node, down| Problem { down: Some(down), ..of(node, "", None) };
+        let [some] = &merged([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..] else { panic!() };
+        assert_eq!((&*some.what, some.state), ("3 of 10 targets are down", Severity::Degraded));
+        assert_eq!((&*some.error, some.nodes.len()), ("b", 2));
+        let all = merged([down("a", (2, 2)), down("b", (1, 1))]);
+        assert_eq!((&*all[0].what, all[0].state), ("All 3 targets are down", Severity::Unhealthy));
+        assert!(merged([down("", (0, 5)), down("", (0, 4))]).is_empty());
+    }
+}

@@ -1,0 +1,158 @@
+//! `/api/v1/cluster/simulate?add=…&remove=…`: the target moves and node loads after adding or removing nodes.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use cluster::{Forecast, ForecastError};
+use serde_json::{Value, json};
+
+use crate::{Api, answered, bad_request, failed};
+
+/// The maximum number of added nodes.
+const MAX_ADDED: usize = 1_000;
+
+/// The query of a request.
+#[derive(serde::Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct Question {
+    /// The number of nodes to add, or their comma-separated names.
+    add: String,
+    /// The comma-separated names of nodes to remove.
+    remove: String,
+}
+
+/// Handles `/api/v1/cluster/simulate`.
+pub(crate) async fn simulate(State(api): State<Api>, Query(question): Query<Question>) -> Response {
+    let data = api.data.clone();
+    answered(&data, async move { answer(&api, &question).await }).await
+}
+
+async fn answer(api: &Api, question: &Question) -> Response {
+    let Some(cluster) = &api.cluster else {
+        return bad_request(
+            "this collector runs alone: start it with --cluster.enabled to simulate a cluster",
+        );
+    };
+    let nodes: Vec<String> = cluster.peers().iter().map(|peer| peer.name.clone()).collect();
+    let remove = list(&question.remove);
+    let add = match added(&question.add, &nodes) {
+        Ok(add) => add,
+        Err(error) => return bad_request(&error),
+    };
+    if add.is_empty() && remove.is_empty() {
+        return bad_request(
+            "say what changes: ?add= a number of nodes or their names, ?remove= names of nodes",
+        );
+    }
+    match cluster.forecast(&add, &remove).await {
+        Ok(forecast) => Json(json!({ "status": "success", "data": shown(api, &forecast) })).into_response(),
+        Err(error @ ForecastError::Nodes(_)) => bad_request(&error.to_string()),
+        Err(error) => failed(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error.to_string()),
+    }
+}
+
+fn list(names: &str) -> Vec<String> {
+    names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// Parses the names of added nodes. For a count, generates names as a StatefulSet would.
+pub(crate) fn added(text: &str, nodes: &[String]) -> Result<Vec<String>, String> {
+    let Ok(count) = text.trim().parse::<usize>() else {
+        return match list(text).into_iter().find(|name| name.parse::<f64>().is_ok()) {
+            Some(number) => Err(format!("{number} is no number of nodes, and no name of one")),
+            None => Ok(list(text)),
+        };
+    };
+    if count > MAX_ADDED {
+        return Err(format!("{count} nodes are too many to add at a time: at most {MAX_ADDED}"));
+    }
+    Ok(next_names(nodes, count))
+}
+
+/// Generates `collector-3`, `collector-4`, … after `collector-2`, with the first numbered node's prefix.
+fn next_names(nodes: &[String], count: usize) -> Vec<String> {
+    let split = |name: &str| {
+        name.rsplit_once('-')
+            .and_then(|(prefix, ordinal)| Some((prefix.to_owned(), ordinal.parse::<u64>().ok()?)))
+    };
+    let numbered: Vec<(String, u64)> = nodes.iter().filter_map(|name| split(name)).collect();
+    let prefix = numbered.first().map_or_else(|| "new".to_owned(), |(prefix, _)| prefix.clone());
+    let next = numbered
+        .iter()
+        .filter(|(other, _)| *other == prefix)
+        .map(|(_, ordinal)| ordinal + 1)
+        .max()
+        .unwrap_or(0);
+    (next..).take(count).map(|ordinal| format!("{prefix}-{ordinal}")).collect()
+}
+
+fn shown(api: &Api, forecast: &Forecast) -> Value {
+    let urls: BTreeMap<(String, u64), (String, String)> = api
+        .targets
+        .pools()
+        .iter()
+        .flat_map(|pool| {
+            pool.targets
+                .iter()
+                .map(|target| {
+                    (
+                        (crate::api::targets::domain_of(&pool.pool, target), target.key),
+                        (pool.pool.clone(), target.url.to_string()),
+                    )
+                })
+                .collect::<Vec<_>>()
+        })
+        .collect();
+    let moves: Vec<Value> = forecast
+        .moves
+        .iter()
+        .map(|step| {
+            let known = urls.get(&(step.domain.to_string(), step.key));
+            let (pool, url) = known.map_or((&*step.domain, ""), |(pool, url)| (pool.as_str(), url.as_str()));
+            json!({
+                "scrapePool": pool,
+                "key": format!("{:016x}", step.key),
+                "scrapeUrl": url,
+                "from": &*step.from,
+                "to": &*step.to,
+                "load": step.weight,
+            })
+        })
+        .collect();
+    json!({ "nodes": nodes(forecast), "moves": moves, "movedLoad": forecast.moves.iter().filter_map(|step| step.weight).sum::<u64>() })
+}
+
+/// Targets and load of every node before and after.
+fn nodes(forecast: &Forecast) -> Vec<Value> {
+    let mut names: Vec<_> = forecast.before.keys().chain(forecast.after.keys()).collect();
+    names.sort_unstable();
+    names.dedup();
+    let side = |loads: &BTreeMap<_, (usize, u64)>, name| {
+        loads.get(name).map(|(keys, load)| json!({ "targets": keys, "load": load }))
+    };
+    names
+        .into_iter()
+        .map(|name| json!({ "name": &**name, "before": side(&forecast.before, name), "after": side(&forecast.after, name) }))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn owned(names: &[&str]) -> Vec<String> {
+        names.iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    #[test]
+    fn a_number_of_nodes_gets_the_names_that_come_next() {
+        assert_eq!(added("2", &owned(&["web-9", "web-10", "other"])).unwrap(), owned(&["web-11", "web-12"]));
+        assert_eq!(added("1", &owned(&["a", "b"])).unwrap(), owned(&["new-0"]));
+        assert_eq!(added("x, y", &[]).unwrap(), owned(&["x", "y"]));
+        assert_eq!(added("", &[]).unwrap(), owned(&[]));
+        assert!(added("100000", &[]).unwrap_err().contains("at most"));
+    }
+}

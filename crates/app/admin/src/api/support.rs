@@ -1,0 +1,138 @@
+//! `/-/support`: an archive of diagnostic data without secrets. File names match Alloy's, and additional
+//! files start with `collector`.
+
+use std::io::{Cursor, Write as _};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Query, State};
+use axum::http::{Request, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::Value;
+use tower::ServiceExt as _;
+use zip::ZipWriter;
+use zip::result::ZipResult;
+use zip::write::SimpleFileOptions;
+
+use crate::{Api, answered, bad_request};
+
+/// The top-level directory of the archive.
+const FOLDER: &str = "alloy-support-bundle";
+/// The default and maximum of `duration`, the seconds between the two metrics snapshots.
+const SAMPLED: u64 = 5;
+const MAX_SAMPLED: u64 = 30;
+/// The routes to capture, and their file names.
+const PAGES: [(&str, &str); 9] = [
+    ("/metrics", "alloy-metrics-sample-end.txt"),
+    ("/api/v0/web/components", "alloy-components.json"),
+    ("/api/v0/web/peers", "alloy-peers.json"),
+    ("/api/v1/targets", "collector-targets.json"),
+    ("/api/v1/dropped", "collector-dropped.json"),
+    ("/api/v1/problems", "collector-problems.json"),
+    ("/api/v1/cluster/nodes", "collector-nodes.json"),
+    ("/api/v1/cluster/delivery", "collector-delivery.json"),
+    ("/debug/pprof", "pprof/threads.txt"),
+];
+/// The environment variables that affect the process. Proxy passwords are redacted.
+const VARIABLES: [&str; 8] =
+    ["HOSTNAME", "HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", "TZ"];
+
+/// The query parameters.
+#[derive(Deserialize)]
+pub struct Asked {
+    duration: Option<String>,
+}
+
+/// Handles `/-/support`.
+pub async fn bundle(State(api): State<Api>, Query(asked): Query<Asked>) -> Response {
+    if !api.has_support {
+        let why = "support bundles are disabled by --server.http.disable-support-bundle\n";
+        return (StatusCode::FORBIDDEN, why).into_response();
+    }
+    let seconds = asked.duration.as_deref().map_or(Ok(SAMPLED), str::parse);
+    let Some(seconds) = seconds.ok().filter(|seconds| (1..=MAX_SAMPLED).contains(seconds)) else {
+        return bad_request(&format!("duration must be a number of seconds from 1 to {MAX_SAMPLED}"));
+    };
+    let data = api.data.clone();
+    answered(&data, async move {
+        match collect(&api, Duration::from_secs(seconds)).await.and_then(packed) {
+            Ok(bundle) => {
+                let name = "attachment; filename=\"alloy-support-bundle.zip\"";
+                ([(header::CONTENT_TYPE, "application/zip"), (header::CONTENT_DISPOSITION, name)], bundle)
+                    .into_response()
+            }
+            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
+        }
+    })
+    .await
+}
+
+/// Names and contents.
+type Files = Vec<(String, Vec<u8>)>;
+
+async fn collect(api: &Api, sampled: Duration) -> ZipResult<Files> {
+    let mut files = vec![("alloy-metrics-sample-start.txt".to_owned(), page(api, "/metrics").await)];
+    tokio::time::sleep(sampled).await;
+    for (path, name) in PAGES {
+        files.push((name.to_owned(), page(api, path).await));
+    }
+    let mut details = serde_json::Map::new();
+    for component in api.controller.components() {
+        let detail = api.controller.component_json(&component.id).await;
+        details.extend(detail.map(|detail| (component.id, detail)));
+    }
+    let text = |name: &str, text: String| (name.to_owned(), syntax::redacted(&text, &[]).into_bytes());
+    files
+        .push(("collector-component-details.json".to_owned(), Value::from(details).to_string().into_bytes()));
+    files.push(text("alloy-metadata.yaml", about()));
+    files.push(text("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")));
+    let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
+    let variables: Vec<String> = VARIABLES.into_iter().filter_map(variable).collect();
+    files.push(text("alloy-environment.txt", variables.join("\n")));
+    files.push(text("alloy-logs.txt", api.logging.latest().join("\n")));
+    for (name, source) in api.controller.sources().iter() {
+        let name =
+            if name == "remotecfg" { "remote-config/remote.alloy".to_owned() } else { file_name(name) };
+        files.push((format!("sources/{name}"), source.as_bytes().to_vec()));
+    }
+    Ok(files)
+}
+
+/// Returns the response body of a local route.
+async fn page(api: &Api, path: &str) -> Vec<u8> {
+    let Ok(request) = Request::get(path).body(Body::empty()) else { return Vec::new() };
+    let response = match crate::routes(api.clone(), "", true).oneshot(request).await {
+        Ok(response) => response,
+        Err(never) => match never {},
+    };
+    axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default().into()
+}
+
+fn about() -> String {
+    let uptime = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
+    format!(
+        "build_version: {}\nos: {}\narchitecture: {}\nuptime: {}\ntime: {}\n",
+        crate::VERSION,
+        std::env::consts::OS,
+        std::env::consts::ARCH,
+        uptime.split(' ').next().unwrap_or_default(),
+        Timestamp::now()
+    )
+}
+
+/// Converts a file name or URL to a path that cannot escape the archive.
+fn file_name(name: &str) -> String {
+    let part = |part: &str| !["", ".", ".."].contains(&part);
+    name.split(['/', '\\', ':']).filter(|name| part(name)).collect::<Vec<_>>().join("/")
+}
+
+fn packed(files: Files) -> ZipResult<Vec<u8>> {
+    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, content) in files {
+        zip.start_file(format!("{FOLDER}/{name}"), SimpleFileOptions::default())?;
+        zip.write_all(&content)?;
+    }
+    Ok(zip.finish()?.into_inner())
+}

@@ -1,0 +1,387 @@
+//! `/api/v1/targets` in Prometheus' format: this node's targets or, with `?scope=cluster`, those of all nodes
+//! with their owners.
+
+use std::collections::HashMap;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse, Response};
+use cluster::ownership::{Name, Owner};
+use cluster::{Cluster, StatusReader};
+use model::Labels;
+use scrape::Target;
+use scrape::TargetBoard;
+use serde_json::{Map, Value, json};
+
+use crate::api::listing::{self, Order, Wanted};
+use crate::api::{asking, holding};
+use crate::{Api, answered, bad_request, success};
+
+/// The kind of the peer request.
+const KIND: &str = "targets";
+
+/// The query of a request.
+#[derive(serde::Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct Question {
+    scope: String,
+    state: String,
+    #[serde(rename = "scrapePool")]
+    scrape_pool: String,
+    #[serde(skip)]
+    search: Search,
+}
+
+/// Query parameters that Prometheus lacks. If any is set, each node filters its targets and returns only the
+/// first rows.
+#[derive(serde::Deserialize, Default, PartialEq)]
+#[serde(default)]
+pub(crate) struct Search {
+    q: String,
+    job: String,
+    owner: String,
+    health: String,
+    sort: String,
+    limit: Option<usize>,
+    after: usize,
+}
+
+impl Question {
+    fn wants(&self, state: &str) -> bool {
+        self.state.is_empty() || self.state == "any" || self.state == state
+    }
+
+    fn wants_pool(&self, pool: &str) -> bool {
+        self.scrape_pool.is_empty() || self.scrape_pool == pool
+    }
+}
+
+/// The targets of one node.
+#[derive(Default)]
+struct NodeTargets {
+    active: Vec<Value>,
+    dropped: Vec<Value>,
+    /// The number of dropped targets by pool, including unlisted ones.
+    dropped_counts: Map<String, Value>,
+    /// Targets that the node knows and others scrape.
+    known: Vec<Value>,
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+    let board = api.targets.clone();
+    let data = api.data.clone();
+    let status = cluster.status();
+    cluster.on_request(KIND, move |_| {
+        let board = board.clone();
+        let data = data.clone();
+        let status = status.clone();
+        async move {
+            let owners = Owners::of(&status).await;
+            // The requester adds the owner, and has its own lists of known and dropped targets.
+            let encode = move || {
+                let NodeTargets { active, .. } = own(&board, &owners, "");
+                serde_json::to_vec(&active).map(Bytes::from).map_err(|error| error.to_string())
+            };
+            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
+        }
+    });
+}
+
+/// Handles `/api/v1/targets`.
+pub(crate) async fn list(
+    State(api): State<Api>,
+    Query(question): Query<Question>,
+    Query(search): Query<Search>,
+) -> Response {
+    if Order::named(&search.sort).is_none() {
+        return bad_request(&format!(
+            "unknown sort {:?}; use \"health\", \"duration\" or \"samples\"",
+            search.sort
+        ));
+    }
+    if !["", "up", "down", "unknown"].contains(&search.health.as_str()) {
+        return bad_request(&format!(
+            "unknown health {:?}; use \"up\", \"down\" or \"unknown\"",
+            search.health
+        ));
+    }
+    if question.state == "dropped" && search != Search::default() {
+        return bad_request("only active targets are searched here; use /api/v1/dropped");
+    }
+    let question = Question { search, ..question };
+    if !["", "node", "cluster"].contains(&question.scope.as_str()) {
+        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", question.scope));
+    }
+    if !["", "any", "active", "dropped"].contains(&question.state.as_str()) {
+        return bad_request(&format!(
+            "unknown state {:?}; use \"any\", \"active\" or \"dropped\"",
+            question.state
+        ));
+    }
+    let data = api.data.clone();
+    // Also serialize off the control runtime: a response may be tens of megabytes.
+    answered(&data, async move { Json(answer(&api, &question).await).into_response() }).await
+}
+
+async fn answer(api: &Api, question: &Question) -> Value {
+    if question.search != Search::default() {
+        return search(api, question).await;
+    }
+    let me = api.cluster.as_ref().and_then(own_name).unwrap_or_else(|| api.name.to_string());
+    let owners = match &api.cluster {
+        Some(cluster) => Owners::of(&cluster.status()).await,
+        None => Owners::default(),
+    };
+    let mut all = own(&api.targets, &owners, &me);
+    let mut warnings = Vec::new();
+    if api.cluster.is_some() && question.scope == "cluster" {
+        let answers;
+        (answers, warnings) = asking::others::<Vec<Value>>(api, KIND, Bytes::new(), "its targets").await;
+        for (peer, theirs) in answers {
+            all.active.extend(theirs.into_iter().map(|target| with_owner(target, &peer)));
+        }
+        all.active.extend(unowned(&all, warnings.is_empty()));
+    }
+    all.active.retain(|target| question.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    all.dropped.retain(|target| question.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    let mut data = Map::new();
+    data.insert(
+        "activeTargets".to_owned(),
+        if question.wants("active") { all.active.into() } else { json!([]) },
+    );
+    data.insert(
+        "droppedTargets".to_owned(),
+        if question.wants("dropped") { all.dropped.into() } else { json!([]) },
+    );
+    all.dropped_counts.retain(|pool, _| question.wants_pool(pool));
+    data.insert("droppedTargetCounts".to_owned(), all.dropped_counts.into());
+    success(data.into(), warnings)
+}
+
+async fn search(api: &Api, question: &Question) -> Value {
+    let Search { q, job, owner, health, sort, limit, after } = &question.search;
+    let wanted = Wanted {
+        q: q.clone(),
+        job: job.clone(),
+        node: owner.clone(),
+        pool: question.scrape_pool.clone(),
+        health: health.clone(),
+        order: Order::named(sort).unwrap_or_default(),
+        rows: limit.unwrap_or(usize::MAX).saturating_add(*after),
+        is_whole: true,
+        ..Wanted::default()
+    };
+    let cluster = api.cluster.clone().filter(|_| question.scope == "cluster");
+    let (found, warnings) = listing::everywhere(&Api { cluster, ..api.clone() }, &wanted).await;
+    let rows = found.rows.into_iter().skip(*after);
+    let active: Vec<Value> = rows.map(|row| with_owner(row.whole, &row.node)).collect();
+    let data = json!({ "activeTargets": active, "droppedTargets": [], "count": found.shown, "causes": found.causes });
+    success(data, warnings)
+}
+
+fn own_name(cluster: &Cluster) -> Option<String> {
+    cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone())
+}
+
+/// The ownership state on this node, by claim domain and key.
+#[derive(Default)]
+struct Owners(HashMap<(Name, u64), Owner>);
+
+impl Owners {
+    async fn of(status: &StatusReader) -> Self {
+        Self(
+            status
+                .owners()
+                .await
+                .into_iter()
+                .map(|owner| ((owner.domain.clone(), owner.key), owner))
+                .collect(),
+        )
+    }
+}
+
+/// Returns the known targets that no node reports as scraped. Empty if a node did not respond.
+///
+/// Several targets may share a key, and nodes may have different labels for a target. For each target that
+/// the key's owner scrapes with other labels, one unmatched local target counts as scraped.
+fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
+    if !complete {
+        return Vec::new();
+    }
+    let mut scraped: HashMap<Key, HashMap<String, usize>> = HashMap::new();
+    for target in &all.active {
+        *scraped.entry(key(target)).or_default().entry(identity(target)).or_default() += 1;
+    }
+    let is_scraped = |target: &&Value| {
+        let same = scraped.get_mut(&key(target)).and_then(|targets| targets.get_mut(&identity(target)));
+        same.filter(|same| **same > 0).map(|same| *same -= 1).is_some()
+    };
+    let (_, mut rest): (Vec<&Value>, Vec<&Value>) = all.known.iter().partition(is_scraped);
+    let mut strangers: HashMap<Key, usize> =
+        scraped.into_iter().map(|(key, targets)| (key, targets.values().sum())).collect();
+    rest.retain(|target| match strangers.get_mut(&key(target)) {
+        Some(left) if *left > 0 => {
+            *left -= 1;
+            false
+        }
+        _ => true,
+    });
+    rest.into_iter().cloned().collect()
+}
+
+/// A key within its pool.
+type Key = (String, String);
+
+fn key(target: &Value) -> Key {
+    let text = |field: &str| target[field].as_str().unwrap_or_default().to_owned();
+    (text("scrapePool"), text("key"))
+}
+
+/// Distinguishes a target from others with the same key.
+fn identity(target: &Value) -> String {
+    format!("{} {}", target["scrapeUrl"], target["labels"])
+}
+
+fn with_owner(mut target: Value, owner: &str) -> Value {
+    target["owner"] = owner.into();
+    target
+}
+
+/// What this node scrapes and knows.
+fn own(board: &TargetBoard, owners: &Owners, me: &str) -> NodeTargets {
+    let mut node = NodeTargets::default();
+    for pool in board.pools() {
+        let own_domain = Name::from(pool.pool.as_str());
+        for target in pool.targets.iter() {
+            let status = target.status();
+            let mut shown = shown(&pool.pool, target, &status, me);
+            let inherited = target.domain.as_ref().map(|_| domain_of(&pool.pool, target).into());
+            let domain = inherited.unwrap_or_else(|| own_domain.clone());
+            holding::add_to(&mut shown, owners.0.get(&(domain, target.key)));
+            if status.owned {
+                node.active.push(shown);
+            } else {
+                node.known.push(with_owner(shown, ""));
+            }
+        }
+        node.dropped_counts.insert(pool.pool.clone(), pool.dropped_count.into());
+        let dropped = pool.dropped.iter();
+        node.dropped.extend(dropped.map(|dropped| {
+            let reason = dropped.reason.to_string();
+            json!({ "discoveredLabels": object(&dropped.discovered), "scrapePool": pool.pool, "reason": reason })
+        }));
+    }
+    node
+}
+
+/// The fields that only a target's owner knows.
+pub(crate) const STATUS: [&str; 8] = [
+    "health",
+    "healthSince",
+    "lastError",
+    "lastScrape",
+    "lastScrapeDuration",
+    "samples",
+    "bodyBytes",
+    "load",
+];
+
+/// The claim domain of a target: its pool's, unless it has inherited that of another component.
+pub(crate) fn domain_of(pool: &str, target: &Target) -> String {
+    let component = cluster::domain_without_rank(pool);
+    format!("{}{}", target.domain.as_deref().unwrap_or(component), &pool[component.len()..])
+}
+
+/// The targets of a key that this node scrapes.
+pub(crate) fn scraped(board: &TargetBoard, domain: &str, key: u64) -> Vec<Value> {
+    let mut found = Vec::new();
+    for pool in board.pools() {
+        for target in pool.targets.iter().filter(|target| target.key == key) {
+            let status = target.status();
+            if status.owned && domain_of(&pool.pool, target) == domain {
+                found.push(shown(&pool.pool, target, &status, ""));
+            }
+        }
+    }
+    found
+}
+
+/// Formats a target from this node's state, regardless of its owner.
+pub(crate) fn known(pool: &str, target: &Target) -> Value {
+    shown(pool, target, &target.status(), "")
+}
+
+fn shown(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> Value {
+    let timestamp = |ms| jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string();
+    // Prometheus shows a target that was never scraped with Go's zero time.
+    let last_scrape = if status.last_scrape == 0 {
+        "0001-01-01T00:00:00Z".to_owned()
+    } else {
+        timestamp(status.last_scrape)
+    };
+    json!({
+        "discoveredLabels": object(&target.discovered),
+        "labels": object(&target.labels),
+        "scrapePool": pool,
+        "scrapeUrl": target.url,
+        "globalUrl": target.url,
+        "lastError": status.last_error,
+        "lastWarning": status.warning,
+        "lastScrape": last_scrape,
+        "lastScrapeDuration": status.last_duration.as_secs_f64(),
+        "health": status.health.as_str(),
+        "healthSince": (status.since > 0).then(|| timestamp(status.since)),
+        "scrapeInterval": syntax::format_duration(target.interval),
+        "scrapeTimeout": syntax::format_duration(target.timeout),
+        "owner": owner,
+        "zone": target.zone(),
+        "key": format!("{:016x}", target.key),
+        "samples": status.samples,
+        "bodyBytes": status.body_size,
+        "load": status.work_per_minute(target.interval),
+    })
+}
+
+fn object(labels: &Labels) -> Value {
+    let labels = scrape::shown_labels(labels);
+    labels.iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<Map<_, _>>().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn target(key: &str, shard: &str, owner: &str) -> Value {
+        json!({ "scrapePool": "p", "key": key, "labels": { "shard": shard }, "scrapeUrl": "http://h/metrics", "owner": owner })
+    }
+
+    fn unowned_of(active: &[Value], known: &[Value]) -> Vec<Value> {
+        let all = NodeTargets { active: active.to_vec(), known: known.to_vec(), ..NodeTargets::default() };
+        assert!(unowned(&all, false).is_empty(), "who did not answer may have them");
+        unowned(&all, true)
+    }
+
+    #[test]
+    fn a_key_that_nobody_has_leaves_all_its_targets_unowned() {
+        let known = [target("1", "a", ""), target("1", "b", ""), target("2", "a", "")];
+        assert_eq!(unowned_of(&[target("2", "a", "n2")], &known), known[..2]);
+    }
+
+    #[test]
+    fn of_a_key_with_several_targets_only_those_are_unowned_that_its_owner_does_not_have() {
+        let known = [target("1", "a", ""), target("1", "b", "")];
+        assert_eq!(unowned_of(&[target("1", "b", "n2"), target("1", "a", "n2")], &known), [Value::Null; 0]);
+        assert_eq!(unowned_of(&[target("1", "b", "n2")], &known), [target("1", "a", "")]);
+    }
+
+    #[test]
+    fn a_target_that_its_owner_knows_under_other_labels_is_owned() {
+        let known = [target("1", "mine", ""), target("1", "same", "")];
+        assert_eq!(
+            unowned_of(&[target("1", "theirs", "n2"), target("1", "same", "n2")], &known),
+            [Value::Null; 0]
+        );
+    }
+}

@@ -1,0 +1,345 @@
+//! The HTTP server for the UI, API, `/metrics`, health checks and cluster streams. It runs on the control
+//! runtime, and moves slow work to the data runtime.
+
+mod advice;
+mod api;
+mod listener;
+mod membership;
+mod reload;
+mod ui;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde_json::{Value, json};
+
+pub use api::asking::PATIENCE;
+pub use api::components::answered_by_component;
+pub use api::flows::Flows;
+pub use api::holding::zones_in_words;
+pub use api::metrics::{Metrics, exposition_of};
+pub use api::rates::Rates;
+use api::support::bundle;
+use api::{
+    components, delivery, dropped, errors, explain, flows, graph, listing, log_level, metrics, moves, nodes,
+    pprof, problems, scale, simulate, targets, watch,
+};
+pub use listener::places::Places;
+use listener::traced;
+pub use listener::{Door, Listener, bind, gate};
+pub use membership::{Clustering, is_admitting};
+pub use reload::Reloads;
+
+/// The version of the collector, which all crates of the workspace share.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Registers the handlers for all peer requests of the API.
+pub fn answer_peers(api: &Api, cluster: &cluster::Cluster) {
+    targets::answer_peers(api, cluster);
+    explain::answer_peers(api, cluster);
+    delivery::answer_peers(api, cluster);
+    flows::answer_peers(api, cluster);
+    scale::answer_peers(api, cluster);
+    problems::answer_peers(api, cluster);
+    listing::answer_peers(api, cluster);
+    moves::answer_peers(api, cluster);
+    nodes::answer_peers(api, cluster);
+}
+
+/// The state shared by the routes.
+#[derive(Clone)]
+pub struct Api {
+    /// The components.
+    pub controller: runtime::Controller,
+    /// The available component types, sorted by name, for the reference pages.
+    pub registrations: Arc<[&'static component::Registration]>,
+    /// This node's name.
+    pub name: Arc<str>,
+    /// Triggers configuration reloads.
+    pub reloads: crate::Reloads,
+    /// The program's own log.
+    pub logging: self_telemetry::logging::Logging,
+    /// The cluster, if clustering is on.
+    pub cluster: Option<cluster::Cluster>,
+    /// The timeout for peer requests. UI pages use less than [`PATIENCE`].
+    pub patience: std::time::Duration,
+    /// Targets of all scraping components.
+    pub targets: scrape::TargetBoard,
+    /// The throughput of the components.
+    pub rates: Rates,
+    /// The flow history of the last half hour.
+    pub flows: Flows,
+    /// This node's load and capacity.
+    pub node: self_telemetry::scale::Node,
+    /// The program's own metrics.
+    pub metrics: Arc<Metrics>,
+    /// The lifecycle phase.
+    pub phase: Phase,
+    /// Whether the listener is bound to a loopback address.
+    pub is_private: bool,
+    /// Whether support bundles are enabled.
+    pub has_support: bool,
+    /// The runtime for slow work.
+    pub data: tokio::runtime::Handle,
+}
+
+/// A shared handle to the process's lifecycle phase.
+#[derive(Clone, Default)]
+pub struct Phase {
+    step: Arc<AtomicU8>,
+    /// Why the node stays a viewer although it has found its cluster.
+    waiting: Arc<parking_lot::Mutex<Option<String>>>,
+}
+
+impl Phase {
+    const READY: u8 = 1;
+    const LEAVING: u8 = 2;
+    /// `/-/ready` has succeeded at least once.
+    const SEEN: u8 = 3;
+
+    /// Records that the configuration is running.
+    pub fn ready(&self) {
+        self.step.store(Self::READY, Ordering::Relaxed);
+    }
+
+    /// Sets the reason that `/-/ready` gives while the node waits for its discovery.
+    pub fn set_waiting(&self, reason: Option<String>) {
+        *self.waiting.lock() = reason;
+    }
+
+    /// Records that the process is shutting down and accepts no more work.
+    pub fn leaving(&self) {
+        self.step.store(Self::LEAVING, Ordering::Relaxed);
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.step.load(Ordering::Relaxed) == Self::LEAVING
+    }
+}
+
+/// The routes that are served both at the root and below the UI path prefix.
+const ALIASED_PATHS: [&str; 2] = ["/metrics", "/-/reload"];
+
+/// Normalizes `--server.http.ui-path-prefix`: empty, or with a leading slash and no trailing one.
+fn base_path(prefix: &str) -> String {
+    let prefix = prefix.trim_matches('/');
+    if prefix.is_empty() { String::new() } else { format!("/{prefix}") }
+}
+
+/// All routes; UI and API below `prefix` (`--server.http.ui-path-prefix`), `/debug/pprof` if `pprof` is on.
+pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
+    let web = Router::new()
+        .route("/components", get(components::list))
+        .route("/components/{*id}", get(components::one))
+        .route("/modules/{*path}", get(components::in_module))
+        .route("/remotecfg/components", get(components::of_server))
+        .route("/remotecfg/components/{*id}", get(components::one_of_server))
+        .route("/remotecfg/modules/{*path}", get(components::in_module_of_server))
+        .route("/debug/{*id}", watch::as_alloy())
+        .route("/graph", get(graph::all))
+        .route("/graph/{*module}", get(graph::of_module))
+        .route("/peers", get(components::peers));
+    let base = base_path(prefix);
+    let v1 = Router::new()
+        .route("/api/v1/debug/{*id}", watch::as_json())
+        .route("/api/v1/log/{*id}", get(components::log))
+        .route("/api/v1/value/{*path}", get(ui::value_as_json))
+        .route("/api/v1/problems", get(problems::list))
+        .route("/api/v1/targets", get(targets::list))
+        .route("/api/v1/dropped", get(dropped::list))
+        .route("/api/v1/cluster/moves", get(moves::list))
+        .route("/api/v1/cluster/nodes", get(nodes::list))
+        .route("/api/v1/cluster/explain", get(explain::explain))
+        .route("/api/v1/cluster/delivery", get(delivery::list))
+        .route("/api/v1/cluster/flows", get(flows::list))
+        .route("/api/v1/cluster/scale", get(scale::show))
+        .route("/api/v1/cluster/simulate", get(simulate::simulate))
+        .route_layer(axum::middleware::map_response(errors::as_json));
+    let prefixed = ui::routes(&base).nest("/api/v0/web", web).merge(v1);
+    let unprefixed = Router::new()
+        .route("/metrics", get(metrics::exposition))
+        .route("/-/ready", get(ready))
+        .route("/-/healthy", get(healthy))
+        .route("/-/reload", get(reload).post(reload))
+        .route("/-/log-level", get(log_level::show).put(log_level::set))
+        .route("/-/support", get(bundle))
+        .route("/api/v0/component/{*rest}", axum::routing::any(components::proxy));
+    let unprefixed = if pprof {
+        unprefixed
+            .route("/debug/pprof", get(pprof::index))
+            .route("/debug/pprof/", get(pprof::index))
+            .route("/debug/pprof/{*profile}", get(pprof::profile))
+    } else {
+        unprefixed
+    };
+    let all = match &*base {
+        "" => unprefixed.merge(prefixed),
+        // Alloy redirects to the path with a trailing slash, so bookmarks have it.
+        base => {
+            // UI pages link to these two, and a proxy may forward only paths below the prefix.
+            let [metrics_path, reload_path] = ALIASED_PATHS;
+            let prefixed = prefixed
+                .route(metrics_path, get(metrics::exposition))
+                .route(reload_path, get(reload).post(reload));
+            unprefixed.nest(base, prefixed).route(&format!("{base}/"), ui::start(base))
+        }
+    };
+    all.fallback(unknown).layer(axum::middleware::from_fn(traced::answer)).with_state(api)
+}
+
+/// Responds with 200 if the configuration is running, its dependencies are loaded, and this node participates
+/// in its cluster, if any.
+async fn ready(State(api): State<Api>) -> Response {
+    if let Some(why) = why_not_ready(&api) {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n"))
+            .into_response();
+    }
+    let _ = api.phase.step.compare_exchange(Phase::READY, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
+    "Collector is ready.\n".into_response()
+}
+
+/// Returns why this node is not ready, if it is not.
+fn why_not_ready(api: &Api) -> Option<String> {
+    let outside = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster));
+    match (api.phase.step.load(Ordering::Relaxed), outside) {
+        (Phase::READY | Phase::SEEN, Some(cluster)) => {
+            let waiting = api.phase.waiting.lock().clone();
+            let why = waiting.or_else(|| cluster.trouble().map(|why| (*why).clone()));
+            Some(why.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
+        }
+        (Phase::READY, None) => {
+            let (id, health) = api.controller.awaited()?;
+            Some(format!("{id} does not run yet: {}", health.message))
+        }
+        // Once ready, a dependency added by a reload affects only health. All nodes get the same file, and
+        // push clients need some of them to stay ready.
+        (Phase::SEEN, None) => None,
+        (Phase::LEAVING, _) => Some("it is leaving".to_owned()),
+        _ => Some("the configuration is not loaded yet".to_owned()),
+    }
+}
+
+/// 200, or 500 with the names of the unhealthy components.
+async fn healthy(State(api): State<Api>) -> Response {
+    let unhealthy = api.controller.unhealthy();
+    if unhealthy.is_empty() {
+        return "All collector components are healthy.\n".into_response();
+    }
+    (StatusCode::INTERNAL_SERVER_ERROR, format!("unhealthy components: {}\n", unhealthy.join(", ")))
+        .into_response()
+}
+
+/// Reloads the configuration. Responds with 200, or with 400 and the errors, in which case the old
+/// configuration keeps running. Cross-origin browser requests are rejected.
+async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
+    if is_from_elsewhere(&headers, &uri) {
+        return (StatusCode::FORBIDDEN, "another site's page may not reload the configuration\n")
+            .into_response();
+    }
+    let answer = on_data(&api.data, async move { api.reloads.reload("/-/reload").await }).await;
+    // The UI's reload button sends this query, and its page shows the result.
+    if uri.query() == Some("back") && answer.as_ref().is_none_or(Result::is_ok) {
+        let page = headers.get(header::REFERER).and_then(|page| page.to_str().ok()?.parse::<Uri>().ok());
+        let page = page.map(|page| page.path().to_owned()).unwrap_or_default();
+        return Redirect::to(&format!("/{}", page.trim_start_matches('/'))).into_response();
+    }
+    match answer {
+        Some(Ok(report)) => {
+            // For example, an unset variable makes a component keep its old arguments.
+            let warnings = report.warnings.diagnostics.iter().map(|warning| format!("warning: {warning}\n"));
+            let answer: String = std::iter::once("config reloaded\n".to_owned()).chain(warnings).collect();
+            answer.into_response()
+        }
+        Some(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
+        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// Whether this is a cross-origin browser request. Browsers send `Sec-Fetch-Site` only to localhost and over
+/// TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>), and `Origin` with every
+/// POST.
+fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
+    let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    match (header("sec-fetch-site"), header("origin")) {
+        (Some(site), _) => !["same-origin", "none"].contains(&site),
+        (None, Some(origin)) => {
+            origin.split_once("://").is_none_or(|(_, host)| host != watch::host_of(headers, uri))
+        }
+        (None, None) => false,
+    }
+}
+
+async fn unknown() -> Response {
+    (
+        StatusCode::NOT_FOUND,
+        "Nothing is here. Try /metrics, /-/ready, /-/healthy, /api/v0/web/components, /api/v1/targets.\n",
+    )
+        .into_response()
+}
+
+/// Builds a response in the Prometheus API format. `warnings` describe missing data.
+fn success(data: Value, warnings: Vec<String>) -> Value {
+    // `json!` would copy the data, which may have ten thousand targets.
+    let mut answer = json!({ "status": "success" });
+    answer["data"] = data;
+    if !warnings.is_empty() {
+        answer["warnings"] = warnings.into();
+    }
+    answer
+}
+
+/// Builds an error response in the Prometheus API format.
+fn failed(status: StatusCode, kind: &str, error: &str) -> Response {
+    (status, Json(json!({ "status": "error", "errorType": kind, "error": error }))).into_response()
+}
+
+fn bad_request(error: &str) -> Response {
+    failed(StatusCode::BAD_REQUEST, "bad_data", error)
+}
+
+/// Responds with the result of `work` (see [`on_data`]), or with 500 if it panicked.
+async fn answered(
+    data: &tokio::runtime::Handle,
+    work: impl Future<Output = Response> + Send + 'static,
+) -> Response {
+    on_data(data, work).await.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+}
+
+/// Runs `work` on a blocking thread of the data runtime, so that a response of 100 MB delays neither the
+/// control runtime nor scrapes. Returns `None` if it panicked.
+async fn on_data<T: Send + 'static>(
+    data: &tokio::runtime::Handle,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Option<T> {
+    let handle = data.clone();
+    data.spawn_blocking(move || handle.block_on(work)).await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_own_pages_and_programs_may_act() {
+        for (name, value, is_refused) in [
+            ("user-agent", "curl", false),
+            ("sec-fetch-site", "same-origin", false),
+            ("sec-fetch-site", "none", false),
+            ("sec-fetch-site", "same-site", true),
+            ("sec-fetch-site", "cross-site", true),
+            ("origin", "http://node:12345", false),
+            ("origin", "http://node:3000", true),
+            ("origin", "null", true),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::HOST, "node:12345".parse().unwrap());
+            headers.insert(name, value.parse().unwrap());
+            assert_eq!(is_from_elsewhere(&headers, &Uri::from_static("/-/reload")), is_refused, "{value}");
+        }
+    }
+}

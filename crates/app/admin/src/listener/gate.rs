@@ -1,0 +1,385 @@
+//! The `http` block: authentication and TLS for the collector's own server.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use component::{BuildError, Component, Context, Event, NoExports, RunError, Setup, Stop};
+use net::server::{ClientAuth, ServerTlsConfig, TlsSource};
+use percent_encoding::percent_decode_str;
+use runtime::Controller;
+use sha2::{Digest as _, Sha256};
+use syntax::{Block, Secret};
+
+use crate::{ALIASED_PATHS, base_path};
+
+/// The authentication challenge, as in Alloy.
+const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"Restricted\"");
+
+/// Configures authentication and TLS for the collector's own HTTP server.
+#[derive(Block, Clone, Debug, Default, PartialEq)]
+pub struct Arguments {
+    /// Authentication settings.
+    #[syntax(block)]
+    auth: Option<Auth>,
+    /// Serves TLS instead of plaintext connections.
+    #[syntax(block)]
+    tls: Option<Tls>,
+}
+
+/// Authentication settings.
+#[derive(Block, Clone, Debug, PartialEq)]
+struct Auth {
+    /// Credentials for HTTP basic authentication.
+    #[syntax(block)]
+    basic: Option<Basic>,
+    /// Selects the paths that require authentication. Without this block, all paths do.
+    #[syntax(block)]
+    filter: Option<Filter>,
+}
+
+/// Credentials for HTTP basic authentication.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Basic::check")]
+struct Basic {
+    /// User name that clients must send.
+    #[syntax(required)]
+    username: String,
+    /// Password that clients must send. Must not be empty.
+    #[syntax(required)]
+    password: Secret,
+}
+
+impl Basic {
+    /// Rejects an empty password, which an unset variable would produce and anyone could use.
+    fn check(&self) -> Result<(), String> {
+        if self.password.expose().is_empty() { Err("password must not be empty".to_owned()) } else { Ok(()) }
+    }
+}
+
+/// Selects the paths that require authentication.
+#[derive(Block, Clone, Debug, PartialEq)]
+struct Filter {
+    /// Path prefixes to match.
+    paths: Vec<String>,
+    /// If true, only matching paths require authentication. If false, all other paths do.
+    #[syntax(default = true)]
+    authenticate_matching_paths: bool,
+}
+
+impl Filter {
+    /// Whether `path` requires authentication. `base` is the UI path prefix.
+    fn protects(&self, path: &str, base: &str) -> bool {
+        let matches = |path: &str| self.paths.iter().any(|entry| path.starts_with(&**entry));
+        let relative = path.strip_prefix(base).filter(|rest| rest.is_empty() || rest.starts_with('/'));
+        let route = relative.unwrap_or(path);
+        // An entry for either address of an aliased route applies to both. An entry for the whole prefix
+        // refers to the UI, so it does not exempt these routes.
+        let matches_alias = ALIASED_PATHS.contains(&route).then(|| {
+            let below_prefix = self.paths.iter().filter_map(|entry| entry.strip_prefix(base));
+            matches(route) || below_prefix.filter(|rest| rest.len() > 1).any(|rest| route.starts_with(rest))
+        });
+        match self.authenticate_matching_paths {
+            true => matches(path) || matches(route) || matches_alias == Some(true),
+            false => !matches_alias.unwrap_or_else(|| matches(path)),
+        }
+    }
+}
+
+/// Serves TLS instead of plaintext connections.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Tls::check")]
+struct Tls {
+    /// PEM-encoded server certificate.
+    cert_pem: String,
+    /// Path to the server certificate. It is reloaded when it changes.
+    cert_file: String,
+    /// PEM-encoded private key of the server.
+    key_pem: Secret,
+    /// Path to the server's private key. It is reloaded when it changes.
+    key_file: String,
+    /// PEM-encoded CA certificate for verifying clients.
+    client_ca_pem: String,
+    /// Path to the CA certificate for verifying clients. It is reloaded when it changes.
+    client_ca_file: String,
+    /// Client certificate policy: `NoClientCert` (the default), `RequestClientCert`, `RequireAnyClientCert`,
+    /// `VerifyClientCertIfGiven` or `RequireAndVerifyClientCert`.
+    client_auth_type: Option<ClientAuth>,
+    /// Allowed TLS 1.2 cipher suites, by their Go names.
+    cipher_suites: Vec<String>,
+    /// Has no effect: the curve is negotiated automatically.
+    curve_preferences: Vec<String>,
+    /// Minimum TLS version: `TLS10` to `TLS13`. Versions below `TLS12` are never used.
+    min_version: String,
+    /// Has no effect: the newest version that both sides support is used.
+    max_version: String,
+}
+
+impl Tls {
+    fn check(&self) -> Result<(), String> {
+        self.config().check()
+    }
+
+    /// Converts the block to the server's TLS configuration.
+    fn config(&self) -> ServerTlsConfig {
+        let min_version = match &*self.min_version {
+            "" => String::new(),
+            version => format!("Version{version}"),
+        };
+        ServerTlsConfig {
+            cert_pem: self.cert_pem.clone(),
+            cert_file: self.cert_file.clone(),
+            key_pem: self.key_pem.clone(),
+            key_file: self.key_file.clone(),
+            client_auth_type: self.client_auth_type,
+            client_ca_pem: self.client_ca_pem.clone(),
+            client_ca: String::new(),
+            client_ca_file: self.client_ca_file.clone(),
+            cipher_suites: self.cipher_suites.join(","),
+            min_version,
+        }
+    }
+}
+
+/// A cloneable handle to the listener's access rules. The gate is closed until the configuration is loaded,
+/// and while an `http` block exists but is not in effect.
+#[derive(Clone, Default)]
+pub struct Gate {
+    rules: Arc<ArcSwap<Rules>>,
+    /// The normalized UI path prefix.
+    base: Arc<str>,
+}
+
+#[derive(Default)]
+struct Rules {
+    is_open: bool,
+    login: Option<Login>,
+    tls: Option<TlsSource>,
+}
+
+/// The paths served while the gate is closed, because they expose nothing sensitive.
+const OPEN: [&str; 2] = ["/-/ready", "/-/healthy"];
+
+struct Login {
+    /// A hash of the credentials, so that comparison time leaks nothing.
+    expected: [u8; 32],
+    filter: Option<Filter>,
+}
+
+impl Login {
+    fn of(auth: &Auth) -> Option<Self> {
+        let Basic { username, password } = auth.basic.as_ref()?;
+        let expected = Sha256::digest(format!("{username}:{}", password.expose())).into();
+        Some(Self { expected, filter: auth.filter.clone() })
+    }
+
+    fn guards(&self, path: &str, base: &str) -> bool {
+        let Some(filter) = &self.filter else { return true };
+        // The encoded and the decoded path reach the same handler.
+        let decoded = percent_decode_str(path).decode_utf8_lossy();
+        // Handlers of wildcard routes can ignore repeated slashes.
+        let mut collapsed: Vec<char> = decoded.chars().collect();
+        collapsed.dedup_by(|next, previous| (*previous, *next) == ('/', '/'));
+        let collapsed = String::from_iter(collapsed);
+        [path, &decoded, &collapsed].into_iter().any(|path| filter.protects(path, base))
+    }
+
+    fn knows<B>(&self, request: &Request<B>) -> bool {
+        let given = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let basic = given
+            .and_then(|value| value.split_once(' '))
+            .filter(|(kind, _)| kind.eq_ignore_ascii_case("basic"));
+        let login = basic.and_then(|(_, login)| STANDARD.decode(login.trim()).ok());
+        login.is_some_and(|login| <[u8; 32]>::from(Sha256::digest(login)) == self.expected)
+    }
+}
+
+impl Gate {
+    /// A closed gate for a server whose UI is below `prefix` (`--server.http.ui-path-prefix`).
+    pub fn with_prefix(prefix: &str) -> Self {
+        Self { rules: Arc::default(), base: base_path(prefix).into() }
+    }
+
+    /// Returns the TLS configuration for a new connection, or `None` if the block does not enable TLS.
+    pub fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
+        let (config, error) = self.rules.load().tls.as_ref()?.current();
+        if let Some(error) = error {
+            tracing::warn!(
+                error = error.to_string(),
+                "new files of http > tls can't be used; the old ones stay"
+            );
+        }
+        Some(config)
+    }
+
+    /// Opens the gate if the running configuration has no `http` block, and closes it if the block failed to
+    /// build.
+    pub fn settle(&self, controller: &Controller) {
+        let has_block = controller.components().iter().any(|component| component.id == Http::NAME);
+        let is_in_force = controller.arguments(Http::NAME).is_some();
+        match (has_block, is_in_force) {
+            (true, true) => {}
+            (true, false) => {
+                tracing::warn!(
+                    "the block http could not be built: pages are closed, and answer 503, until it can"
+                );
+                self.rules.store(Arc::default());
+            }
+            (false, _) => self.rules.store(Arc::new(Rules { is_open: true, ..Rules::default() })),
+        }
+    }
+
+    /// Updates the gate after each load.
+    pub async fn follow(self, controller: Controller) {
+        let mut loads = controller.loads();
+        while loads.changed().await.is_ok() {
+            self.settle(&controller);
+        }
+    }
+
+    /// Returns the response for a rejected request. `is_fit` is whether its connection meets the block's TLS
+    /// requirements.
+    pub fn refusal<B, A: Default>(&self, request: &Request<B>, is_fit: bool) -> Option<Response<A>> {
+        let rules = self.rules.load();
+        if !rules.is_open {
+            let is_harmless = OPEN.contains(&request.uri().path());
+            return (!is_harmless).then(|| refusal(StatusCode::SERVICE_UNAVAILABLE));
+        }
+        if rules.tls.is_some() && !is_fit {
+            return Some(refusal(StatusCode::BAD_REQUEST));
+        }
+        let login = rules.login.as_ref()?;
+        if !login.guards(request.uri().path(), &self.base) || login.knows(request) {
+            return None;
+        }
+        let mut response = refusal(StatusCode::UNAUTHORIZED);
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, CHALLENGE);
+        Some(response)
+    }
+
+    fn set(&self, arguments: &Arguments) -> Result<(), String> {
+        let tls = arguments.tls.as_ref().map(|tls| TlsSource::new(&tls.config())).transpose();
+        let tls = tls.map_err(|error| error.to_string())?;
+        let login = arguments.auth.as_ref().and_then(Login::of);
+        self.rules.store(Arc::new(Rules { is_open: true, login, tls }));
+        Ok(())
+    }
+}
+
+fn refusal<A: Default>(status: StatusCode) -> Response<A> {
+    let mut response = Response::new(A::default());
+    *response.status_mut() = status;
+    response
+}
+
+/// The component that applies the block.
+pub struct Http(Gate);
+
+impl Component for Http {
+    const NAME: &'static str = "http";
+    type Arguments = Arguments;
+    type Exports = NoExports;
+
+    fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
+        let gate = setup.services().get::<Gate>().map(|gate| (*gate).clone()).unwrap_or_default();
+        gate.set(&arguments).map_err(BuildError::new)?;
+        Ok((Self(gate), NoExports {}))
+    }
+
+    async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
+        loop {
+            match context.next().await {
+                Event::Update(arguments) => match self.0.set(&arguments) {
+                    Ok(()) => context.health().healthy(""),
+                    Err(error) => context.health().refused(error),
+                },
+                Event::Debug(reply) => reply.send(&NoExports {}),
+                Event::Stop(reason) => {
+                    if reason == Stop::Removed {
+                        self.0.rules.store(Arc::new(Rules { is_open: true, ..Rules::default() }));
+                    }
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gate(body: &str) -> Gate {
+        let gate = Gate::default();
+        gate.set(&syntax::decode_str(body, &syntax::Scope::new()).unwrap()).unwrap();
+        gate
+    }
+
+    fn status(gate: &Gate, path: &str, login: Option<&str>) -> Option<u16> {
+        let mut request = Request::get(path);
+        if let Some(login) = login {
+            request = request.header(header::AUTHORIZATION, format!("basic {}", STANDARD.encode(login)));
+        }
+        gate.refusal::<_, ()>(&request.body(()).unwrap(), false).map(|response| response.status().as_u16())
+    }
+
+    const BASIC: &str = "basic {\nusername = \"a\"\npassword = \"b:c\"\n}\n";
+
+    #[test]
+    fn everything_is_guarded_unless_a_filter_says_otherwise() {
+        let all = gate(&format!("auth {{\n{BASIC}}}"));
+        assert_eq!(
+            [None, Some("a:b"), Some("a:b:c")].map(|login| status(&all, "/", login)),
+            [Some(401), Some(401), None]
+        );
+        let filter = |matching: bool| {
+            gate(&format!(
+                "auth {{\n{BASIC}filter {{\npaths = [\"/metrics\"]\nauthenticate_matching_paths = {matching}\n}}\n}}"
+            ))
+        };
+        let paths = ["/metrics", "/%6Detrics", "/-/reload"];
+        assert_eq!(paths.map(|path| status(&filter(true), path, None)), [Some(401), Some(401), None]);
+        assert_eq!(paths.map(|path| status(&filter(false), path, None)), [None, Some(401), Some(401)]);
+        assert_eq!(status(&gate(""), "/", None), None);
+        assert_eq!(["/", "/-/ready"].map(|path| status(&Gate::default(), path, None)), [Some(503), None]);
+    }
+
+    #[test]
+    fn material_that_can_not_serve_is_refused() {
+        let wrong = |body: &str| {
+            syntax::decode_str::<Arguments>(body, &syntax::Scope::new()).unwrap_err().to_string()
+        };
+        let empty = "auth {\nbasic {\nusername = \"a\"\npassword = \"\"\n}\n}";
+        assert!(wrong(empty).contains("password must not be empty"));
+        assert!(wrong("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
+        let tls = "tls {\ncert_file = \"/nowhere/c\"\nkey_file = \"/nowhere/k\"\n}";
+        let arguments = syntax::decode_str(tls, &syntax::Scope::new()).unwrap();
+        assert!(Gate::default().set(&arguments).unwrap_err().contains("/nowhere/c"));
+    }
+
+    #[test]
+    fn a_filter_applies_to_every_address_of_a_route() {
+        let paths = ["/metrics", "/ui/metrics", "/-/reload", "/ui/-/reload", "/ui/api/v1/targets", "/ui/"];
+        for (entries, matching, expected) in [
+            (r#""/metrics", "/-/reload""#, true, [true, true, true, true, false, false]),
+            (r#""/ui/-/reload""#, true, [false, false, true, true, false, false]),
+            (r#""/api""#, true, [false, false, false, false, true, false]),
+            (r#""/ui""#, true, [false, true, false, true, true, true]),
+            (r#""/ui/""#, false, [true, true, true, true, false, false]),
+            (r#""/metrics""#, false, [false, false, true, true, true, true]),
+        ] {
+            let filter = format!("paths = [{entries}]\nauthenticate_matching_paths = {matching}");
+            let gate = Gate {
+                base: Gate::with_prefix("ui/").base,
+                ..gate(&format!("auth {{\n{BASIC}filter {{\n{filter}\n}}\n}}"))
+            };
+            assert_eq!(paths.map(|path| status(&gate, path, None).is_some()), expected, "{filter}");
+            assert_eq!(paths.map(|path| status(&gate, path, Some("a:b:c"))), [None; 6]);
+            if expected[4] {
+                assert_eq!(status(&gate, "/ui//%61pi/v1/targets", None), Some(401), "{filter}");
+            }
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! Serves HTTP/1.1 and HTTP/2 (with prior knowledge) on one port. The number of connections is bounded, and
+//! none can delay another.
+
+pub mod gate;
+pub(crate) mod places;
+pub(crate) mod traced;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use axum::Router;
+use axum::body::Body;
+use hyper::body::Incoming;
+use hyper::header::{HeaderValue, REFRESH};
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use net::server::canonical;
+use net::{MutualTls, OwnConnections};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio_rustls::server::TlsStream;
+use tokio_rustls::{LazyConfigAcceptor, StartHandshake};
+use tower::ServiceExt as _;
+
+use crate::listener::gate::Gate;
+use crate::listener::places::{Held, Place, Places, Purpose};
+use crate::membership::Clustering;
+
+/// The timeout for the TLS handshake, and separately for the request headers.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first byte of a TLS connection. No HTTP request starts with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+/// The time and bytes spent draining a connection after a failed handshake. Closing with unread data would
+/// discard the alert before the client reads it.
+const LINGER: (Duration, u64) = (Duration::from_secs(1), 64 << 10);
+/// Streams in one HTTP/2 connection: a peer needs two.
+const MAX_STREAMS: u32 = 64;
+/// The delay after a failed accept, usually caused by a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The minimum interval between log messages about failed accepts.
+const QUIET: Duration = Duration::from_secs(60);
+
+/// Binds the address synchronously, before anything else starts.
+///
+/// # Errors
+/// The address is in use or not local. The message names the flag.
+pub fn bind(address: &str) -> Result<std::net::TcpListener> {
+    net::server::listen(address).with_context(|| {
+        format!("can't listen on {address}; give another HOST:PORT with --server.http.listen-addr")
+    })
+}
+
+/// The listener's access control.
+#[derive(Clone, Default)]
+pub struct Door {
+    /// The rules of the `http` block.
+    pub gate: Gate,
+    /// Connections from the collector's own components, which are always allowed.
+    pub own: OwnConnections,
+}
+
+/// Serves connections until it is stopped.
+pub struct Listener {
+    router: Router,
+    cluster: Option<cluster::Cluster>,
+    tls: Option<Arc<MutualTls>>,
+    places: Places,
+    door: Door,
+}
+
+impl Listener {
+    /// A listener for these routes and, if clustering is on, the cluster's streams.
+    pub fn new(router: Router, clustering: Option<Clustering>, places: Places, door: Door) -> Arc<Self> {
+        let (cluster, tls) =
+            clustering.map_or((None, None), |clustering| (Some(clustering.cluster), clustering.tls));
+        Arc::new(Self { router, cluster, tls, places, door })
+    }
+
+    /// Accepts connections until `stop` becomes true. Must run on the control runtime.
+    ///
+    /// # Errors
+    /// The socket cannot be registered with the runtime.
+    pub async fn serve(
+        self: Arc<Self>,
+        socket: std::net::TcpListener,
+        mut stop: watch::Receiver<bool>,
+    ) -> Result<()> {
+        let socket = TcpListener::from_std(socket)?;
+        let mut told: Option<Instant> = None;
+        loop {
+            let accepted = tokio::select! {
+                accepted = socket.accept() => accepted,
+                () = stopping(&mut stop) => return Ok(()),
+            };
+            match accepted {
+                Ok((stream, from)) => {
+                    let from = canonical(from);
+                    match self.places.enter() {
+                        Some(place) => {
+                            tokio::spawn(self.clone().admitted(stream, from, place, stop.clone()));
+                            // Lets an evicted connection close before the next descriptor is taken.
+                            tokio::task::yield_now().await;
+                        }
+                        // The connection is closed, and another may reuse its address.
+                        None => self.door.own.closed(from),
+                    }
+                }
+                Err(error) => {
+                    if told.is_none_or(|told| told.elapsed() >= QUIET) {
+                        told = Some(Instant::now());
+                        tracing::warn!(%error, "connections can't be accepted");
+                    }
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Serves a connection until it ends or is evicted.
+    async fn admitted(
+        self: Arc<Self>,
+        stream: TcpStream,
+        from: SocketAddr,
+        place: Arc<Place>,
+        stop: watch::Receiver<bool>,
+    ) {
+        let own = self.door.own.clone();
+        tokio::select! {
+            () = self.connection(stream, from, &place, stop) => {}
+            () = place.lost() => tracing::debug!(%from, "closed for another connection"),
+        }
+        own.closed(from);
+    }
+
+    async fn connection(
+        self: Arc<Self>,
+        stream: TcpStream,
+        from: SocketAddr,
+        place: &Arc<Place>,
+        mut stop: watch::Receiver<bool>,
+    ) {
+        let _ = stream.set_nodelay(true); // a failure only adds latency
+        let greeting = tokio::time::timeout(HEADER_TIMEOUT, self.greet(stream, from));
+        let greeted = tokio::select! {
+            greeted = greeting => greeted,
+            () = stopping(&mut stop) => return,
+        };
+        match greeted {
+            Ok(Greeted::Plain(stream)) => {
+                self.requests(stream, (from, cluster::Channel::Plain, Fit(false)), place, stop).await
+            }
+            Ok(Greeted::Tls(stream, is_as_node)) => {
+                // With the cluster's TLS configuration, a client certificate was verified against its CA.
+                let is_known = is_as_node && stream.get_ref().1.peer_certificates().is_some();
+                let channel = if is_known { cluster::Channel::Verified } else { cluster::Channel::Encrypted };
+                let fit = Fit(is_known || !is_as_node);
+                self.requests(*stream, (from, channel, fit), place, stop).await;
+            }
+            // A silent client must not hold a connection slot.
+            Ok(Greeted::Gone) | Err(_) => {}
+        }
+    }
+
+    /// Detects the protocol from the first byte, and performs the handshake if it is TLS.
+    async fn greet(&self, stream: TcpStream, from: SocketAddr) -> Greeted {
+        let mut byte = [0];
+        if !matches!(stream.peek(&mut byte).await, Ok(1)) {
+            return Greeted::Gone;
+        }
+        if byte[0] != TLS_HANDSHAKE {
+            return Greeted::Plain(stream);
+        }
+        let Some((hello, config, is_as_node)) = self.hello(stream, from).await else { return Greeted::Gone };
+        match hello.into_stream(config).into_fallible().await {
+            Ok(stream) => Greeted::Tls(Box::new(stream), is_as_node),
+            Err((error, stream)) => {
+                // Other failures usually come from tools that do not trust the cluster's CA. A peer logs its
+                // own errors.
+                let cause = error.get_ref().and_then(|error| error.downcast_ref());
+                if let Some(rustls::Error::InvalidCertificate(problem)) = cause {
+                    self.refuse_tls(from, &format!("its certificate is refused: {problem}"));
+                }
+                tracing::debug!(%from, %error, "TLS handshake failed");
+                linger(stream).await;
+                Greeted::Gone
+            }
+        }
+    }
+
+    /// Reads the ClientHello and selects the TLS configuration: the cluster's for peers, which offer only
+    /// HTTP/2, and that of the `http` block for other clients.
+    async fn hello(
+        &self,
+        stream: TcpStream,
+        from: SocketAddr,
+    ) -> Option<(StartHandshake<TcpStream>, Arc<rustls::ServerConfig>, bool)> {
+        let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
+        let hello = hello.inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed")).ok()?;
+        let is_peer = hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
+        let of_block = self.door.gate.tls().filter(|_| !is_peer || self.tls.is_none());
+        let is_as_node = of_block.is_none();
+        let config = of_block.or_else(|| Some(self.tls.as_ref()?.server()));
+        if config.is_none() {
+            self.refuse_tls(from, "it speaks TLS and this node has no --cluster.enable-tls");
+        }
+        Some((hello, config?, is_as_node))
+    }
+
+    fn refuse_tls(&self, from: SocketAddr, cause: &str) {
+        if let Some(cluster) = &self.cluster {
+            cluster.refuse_tls(from, cause);
+        }
+    }
+
+    /// Serves requests until the connection ends.
+    async fn requests<S>(
+        self: Arc<Self>,
+        stream: S,
+        (from, channel, fit): (SocketAddr, cluster::Channel, Fit),
+        place: &Arc<Place>,
+        mut stop: watch::Receiver<bool>,
+    ) where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let place = place.clone();
+        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+            let this = self.clone();
+            let place = place.clone();
+            request.extensions_mut().insert(from);
+            request.extensions_mut().insert(channel);
+            request.extensions_mut().insert(fit);
+            async move { Ok::<_, std::convert::Infallible>(this.answer(request, &place).await) }
+        });
+        let builder = builder();
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
+        tokio::pin!(connection);
+        let ended = tokio::select! {
+            outcome = connection.as_mut() => Some(outcome),
+            () = stopping(&mut stop) => None,
+        };
+        let outcome = match ended {
+            Some(outcome) => outcome,
+            None => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        };
+        if let Err(error) = outcome {
+            tracing::debug!(%from, %error, "connection ended");
+        }
+    }
+
+    async fn answer(&self, request: Request<Incoming>, place: &Arc<Place>) -> Response<Body> {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| cluster::takes(request.uri().path())) {
+            let response = cluster.serve(request);
+            let purpose = if response.status().is_success() { Purpose::Stream } else { Purpose::Answer };
+            let answering = place.answering(purpose);
+            return response.map(|body| Body::new(Held::new(Body::new(body), answering)));
+        }
+        let from = request.extensions().get::<SocketAddr>();
+        let is_own = || from.is_some_and(|from| self.door.own.has(*from));
+        let is_fit = request.extensions().get().is_some_and(|Fit(is_fit)| *is_fit);
+        if let Some(refusal) = self.door.gate.refusal(&request, is_fit).filter(|_| !is_own()) {
+            return explained(refusal);
+        }
+        let answering = place.answering(Purpose::Answer);
+        match self.router.clone().oneshot(request.map(Body::new)).await {
+            Ok(response) => response.map(|body| Body::new(Held::new(body, answering))),
+            Err(never) => match never {},
+        }
+    }
+}
+
+/// Adds an explanation and a refresh header to the 503 response of a closed gate.
+fn explained(mut refusal: Response<Body>) -> Response<Body> {
+    if refusal.status() == StatusCode::SERVICE_UNAVAILABLE {
+        refusal.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
+        *refusal.body_mut() =
+            "Not open yet: the configuration is being loaded, or its block http does not work. See /-/ready.\n".into();
+    }
+    refusal
+}
+
+/// Whether a connection meets the TLS requirements of the `http` block. A connection with the cluster's TLS
+/// configuration does if the client presented a node certificate.
+#[derive(Clone, Copy)]
+struct Fit(bool);
+
+/// A connection after its first bytes.
+enum Greeted {
+    Plain(TcpStream),
+    /// A TLS stream, and whether it uses the cluster's TLS configuration.
+    Tls(Box<TlsStream<TcpStream>>, bool),
+    /// The connection was closed or rejected.
+    Gone,
+}
+
+fn builder() -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(MAX_STREAMS)
+        .keep_alive_interval(Duration::from_secs(5));
+    builder
+}
+
+/// Lets a client read why its handshake failed.
+async fn linger(mut stream: TcpStream) {
+    let (time, bytes) = LINGER;
+    let _ = stream.shutdown().await; // may be closed already
+    let away = async { tokio::io::copy(&mut stream.take(bytes), &mut tokio::io::sink()).await };
+    let _ = tokio::time::timeout(time, away).await; // best effort
+}
+
+/// Waits for the stop signal. A dropped sender counts as one.
+async fn stopping(stop: &mut watch::Receiver<bool>) {
+    let _ = stop.wait_for(|stop| *stop).await;
+}

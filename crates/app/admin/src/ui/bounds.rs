@@ -1,0 +1,137 @@
+//! Keeps pages small and readable, whatever the size and content of their data. Omissions are marked.
+
+use std::fmt::Write as _;
+
+use super::page::{Bit, Control, Line, Part, Table, count, number};
+
+/// The maximum number of table rows, which fits one row per node of the largest cluster.
+const MAX_ROWS: usize = 1_000;
+/// The text budget of a column in bytes. Its rows share it, so a short table shows full texts.
+const COLUMN: usize = 80_000;
+const MIN_CELL: usize = 200;
+/// The maximum size of any other text.
+pub(super) const MAX_TEXT: usize = 16_000;
+/// The maximum size of an error, which may quote several lines of configuration.
+const MAX_ERROR: usize = 2_000;
+/// The maximum number of pieces in a line, such as a list of components.
+const MAX_BITS: usize = 200;
+const MAX_NOTES: usize = 3;
+/// A selection with more or longer options becomes a text field.
+const MAX_CHOICES: usize = 300;
+const MAX_CHOICE: usize = 300;
+
+/// Truncates oversized content.
+pub(super) fn keep(parts: &mut [Part]) {
+    for part in parts {
+        match part {
+            Part::Answer { title, more } => {
+                text(title, MIN_CELL);
+                more.iter_mut().for_each(|more| line(more, MAX_ERROR));
+            }
+            Part::Notes(all) => notes(all),
+            Part::Problems(problems, _) => problems.iter_mut().for_each(|one| text(&mut one.why, MAX_ERROR)),
+            Part::Section(_, parts) | Part::Columns(parts) => keep(parts),
+            Part::Split(halves) => halves.iter_mut().for_each(|half| keep(half)),
+            Part::Text(one) | Part::Pages(one) => line(one, MAX_TEXT),
+            Part::Table(one) => table(one),
+            Part::List(_, items) => items.iter_mut().for_each(|(_, value)| line(value, MAX_TEXT)),
+            Part::Code(_, lines) => lines.iter_mut().for_each(|one| line(one, MAX_ERROR)),
+            Part::Form(form) => form.fields.iter_mut().for_each(|field| control(&mut field.control)),
+            Part::Stream { .. } | Part::Graph { .. } => {}
+        }
+    }
+}
+
+fn notes(notes: &mut Vec<String>) {
+    if notes.len() > MAX_NOTES + 1 {
+        let rest = notes.drain(MAX_NOTES..).count();
+        notes.push(format!("And {} more like these.", number(rest as u64)));
+    }
+    notes.iter_mut().for_each(|note| text(note, MAX_ERROR));
+}
+
+fn table(table: &mut Table) {
+    let rest = table.rows.len().saturating_sub(MAX_ROWS);
+    table.rows.truncate(MAX_ROWS);
+    let most = (COLUMN / table.rows.len().max(1)).clamp(MIN_CELL, MAX_TEXT);
+    table.rows.iter_mut().flatten().for_each(|cell| line(cell, most));
+    if rest > 0 {
+        table.rows.push(vec![vec![Bit::Soft(format!("… and {}", count(rest, "more row")))]]);
+    }
+}
+
+fn control(control: &mut Control) {
+    if let Control::Choice(choices) = control
+        && (choices.len() > MAX_CHOICES || choices.iter().any(|(value, _)| value.len() > MAX_CHOICE))
+    {
+        *control = Control::Search("");
+    }
+}
+
+fn line(line: &mut Line, most: usize) {
+    if line.len() > MAX_BITS {
+        line.truncate(MAX_BITS);
+        line.push(Bit::Soft(" … and more".to_owned()));
+    }
+    for bit in line {
+        if let Bit::Text(one)
+        | Bit::Soft(one)
+        | Bit::Bad(one)
+        | Bit::Code(one)
+        | Bit::Link { text: one, .. } = bit
+        {
+            text(one, most);
+        }
+    }
+}
+
+/// Truncates a text, and escapes bidirectional control characters (Unicode annex 9, sections 2.1 to 2.5).
+/// Right-to-left letters are unchanged.
+pub(super) fn text(text: &mut String, most: usize) {
+    let end = text.floor_char_boundary(most);
+    let rest = text[end..].chars().count();
+    if rest > 0 {
+        text.truncate(end);
+        let _ = write!(text, "… ({})", count(rest, "more character"));
+    }
+    let turns = |char: char| matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if text.contains(turns) {
+        let spelled = |char: char| if turns(char) { char.escape_unicode().to_string() } else { char.into() };
+        *text = text.chars().map(spelled).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::page::{self, Page};
+
+    fn shown(part: Part) -> String {
+        let mut page = Page { title: String::new(), parts: vec![Part::Split([vec![part], Vec::new()])] };
+        keep(&mut page.parts);
+        super::super::text::whole(&page)
+    }
+
+    fn rows(rows: usize, cell: &str) -> Part {
+        Part::Table(Table {
+            columns: &["Label"],
+            rows: vec![vec![page::text(cell)]; rows],
+            ..Table::default()
+        })
+    }
+
+    #[test]
+    fn what_is_left_out_is_counted() {
+        let long = "ש".repeat(5_000);
+        assert!(shown(rows(1, &long)).contains(&long));
+        assert!(shown(rows(100, &long)).ends_with("ש… (4,600 more characters)\n"));
+        assert!(shown(rows(10_000, "a")).ends_with("\na\n… and 9,000 more rows\n"));
+        let notes = shown(Part::Notes(vec!["silent".to_owned(); 149]));
+        assert!(notes.ends_with("And 146 more like these.\n") && notes.matches("silent").count() == 3);
+    }
+
+    #[test]
+    fn no_text_turns_around_what_follows_it() {
+        assert_eq!(shown(rows(1, "قياس\u{202e}a")), "Label\nقياس\\u{202e}a\n");
+    }
+}

@@ -1,0 +1,242 @@
+//! `/component/{id}`: the details of one component.
+
+use std::collections::HashSet;
+
+use ::cluster::domain_without_rank;
+use ::component::is_part;
+use runtime::{ComponentDetail, ComponentInfo};
+use syntax::Statement;
+
+use super::page::{self, Bit, Line, Page, Part, State, Table, link};
+use super::{Asked, graph, overview, query, targets, value, without, written};
+use crate::Api;
+use crate::api::listing::{self, Wanted};
+use crate::api::problems;
+use self_telemetry::logging::Said;
+
+/// The maximum number of displayed lines, since a component may have ten thousand targets. The JSON API has
+/// all of them.
+const MAX_LINES: usize = 200;
+/// The maximum number of links to a component's module graphs.
+const MAX_GRAPHS: usize = 20;
+/// The number of log lines on the page.
+const SHOWN: usize = 20;
+
+pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
+    if let Some(place) = value::place(id) {
+        return value::page(api, place, asked).await;
+    }
+    if let Some(id) = id.strip_suffix("/log") {
+        return log(api, id);
+    }
+    // A part of a component, such as a job of `prometheus.operator.podmonitors`, shows its parent's page.
+    let whole = whole(api, id)?;
+    let id = &*whole;
+    let component = api.controller.component(id).await?;
+    let info = &component.info;
+    let ((mut problems, silent), scraped) = tokio::join!(problems::everywhere(api), scraped(api, id));
+    problems.retain(|one| one.component.as_deref().is_some_and(|of| is_part(domain_without_rank(of), id)));
+    let is_here = problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
+    let said = api.logging.of_component(id);
+    let mut left = Vec::new();
+    if !component.original.is_empty() {
+        left.push(Part::Section("As written", vec![Part::Code("original", written::lines(&component))]));
+    }
+    left.extend(scraped);
+    let endpoints = overview::endpoints(api, Some(id));
+    if !endpoints.rows.is_empty() {
+        left.push(Part::Section("Where data goes", vec![Part::Table(endpoints)]));
+    }
+    let all = api.controller.components();
+    left.extend(inside(&all, &info.modules));
+    left.extend(neighbours(&all, info));
+    let mut right = Vec::new();
+    for (title, place, body) in [
+        ("Arguments", "arguments", &component.arguments),
+        ("Exports", "exports", &component.exports),
+        ("Debug info", "debug", &component.debug_info),
+    ] {
+        if !body.is_empty() {
+            right.push(Part::Section(title, body_of(id, place, body)));
+        }
+    }
+    let mut log = vec![Part::Table(lines_of(&said, SHOWN))];
+    if said.len() > SHOWN {
+        log.push(Part::Text(vec![link(format!("/component/{id}/log"), "More lines")]));
+    }
+    left.push(Part::Section("Log", log));
+    let parts = vec![
+        answer(api, &component, is_here, &said),
+        Part::Notes(without(silent)),
+        overview::listed(api, &problems),
+        Part::Split([left, right]),
+    ];
+    Some(Page { title: id.to_owned(), parts })
+}
+
+fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Said]) -> Part {
+    let info = &component.info;
+    let state = match State::from(&info.health) {
+        State::Healthy if has_problems => State::Degraded,
+        state => state,
+    };
+    let on = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
+    let mut health = page::state(state);
+    health.push(Bit::Text(format!("{on} since ")));
+    health.extend(page::since(info.health.since));
+    health.push(Bit::Text(format!(": {}", info.health.message)));
+    let mut more = vec![health];
+    if let Some(last) = said.iter().find(|said| is_bad(said)).filter(|_| state == State::Healthy) {
+        let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
+        more.push(vec![Bit::Text(before), Bit::Time(last.at), Bit::Text(error)]);
+    }
+    let mut place = vec![Bit::Text("Written in ".to_owned()), Bit::Code(info.place.clone())];
+    if !info.module_id.is_empty() {
+        place.extend([Bit::Text(", inside of ".to_owned()), page::component(graph::owner(&info.module_id))]);
+    }
+    more.push(place);
+    more.extend(component.definition.as_ref().map(defined));
+    more.push(links(info));
+    Part::Answer { title: info.id.clone(), more }
+}
+
+/// Summarizes a scraping component's targets on all nodes.
+async fn scraped(api: &Api, id: &str) -> Option<Part> {
+    api.targets.pools().iter().find(|pool| is_part(domain_without_rank(&pool.pool), id))?;
+    let (listing, _) = listing::everywhere(api, &Wanted { pool: id.to_owned(), ..Wanted::default() }).await;
+    let counted = |name: &str, count: usize, health| {
+        let to = query("/targets", [("pool", id), ("health", health)]);
+        (name.to_owned(), vec![link(to, page::count(count, "target"))])
+    };
+    let counts = vec![counted("Scraped", listing.found, ""), counted("Down", listing.down, "down")];
+    Some(Part::Section(
+        "Targets",
+        vec![Part::List("scraped", counts), Part::Table(targets::causes(&listing))],
+    ))
+}
+
+fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo) -> Line {
+    let links = [
+        live_debugging.then(|| link(format!("/debug/{id}"), "Watch what passes")),
+        Some(link(query("/graph", [("focus", &**id)]), "Show in the graph")),
+        // The reference does not cover custom components.
+        modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference of {name}"))),
+        Some(link(format!("/api/v0/web/components/{id}"), "As JSON")),
+    ];
+    page::joined(links.into_iter().flatten(), " · ")
+}
+
+/// Describes the origin and version of a custom component's definition.
+pub(super) fn defined(runtime::Definition { place, import, version }: &runtime::Definition) -> Line {
+    let mut line = vec![Bit::Text("Defined in ".to_owned()), Bit::Code(place.clone())];
+    line.extend(import.iter().flat_map(|import| [Bit::Text(", from ".to_owned()), page::component(import)]));
+    line.extend([Bit::Text(", ".to_owned()), Bit::Code(version.clone())]);
+    line
+}
+
+/// Lists the components inside a custom component or `foreach`, with links to their graphs.
+fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
+    if modules.is_empty() {
+        return None;
+    }
+    let made: HashSet<&String> = modules.iter().collect();
+    let mut inside: Vec<_> = all.iter().filter(|component| made.contains(&component.module_id)).collect();
+    inside.sort_by_key(|component| State::from(&component.health));
+    let row = |component: &ComponentInfo| {
+        let state = page::state(State::from(&component.health));
+        vec![vec![page::component(&component.id)], state, page::text(&component.health.message)]
+    };
+    let table = Table {
+        id: "inside",
+        columns: &["Component", "State", "What it says"],
+        rows: inside.into_iter().map(row).collect(),
+        empty: page::text("Nothing is inside."),
+    };
+    let graphs = modules.iter().take(MAX_GRAPHS).map(|module| {
+        let text = format!("Graph of {module}");
+        Part::Text(vec![link(query("/graph", [("module", module.as_str())]), text)])
+    });
+    Some(Part::Section("Inside", std::iter::once(Part::Table(table)).chain(graphs).collect()))
+}
+
+/// The component that an ID belongs to.
+fn whole(api: &Api, id: &str) -> Option<String> {
+    let all = api.controller.components().into_iter().map(|component| component.id);
+    all.filter(|known| is_part(domain_without_rank(id), known)).max_by_key(String::len)
+}
+
+/// `/component/{id}/log`: all retained log lines.
+fn log(api: &Api, id: &str) -> Option<Page> {
+    api.controller.components().iter().find(|component| component.id == id)?;
+    let said = api.logging.of_component(id);
+    let answer = Part::Answer { title: format!("Log of {id}"), more: vec![vec![page::component(id)]] };
+    Some(Page { title: id.to_owned(), parts: vec![answer, Part::Table(lines_of(&said, said.len()))] })
+}
+
+fn is_bad(said: &Said) -> bool {
+    ["warn", "error"].contains(&said.level)
+}
+
+/// The last lines of the log.
+fn lines_of(said: &[Said], most: usize) -> Table {
+    let row = |said: &Said| {
+        let level = said.level.to_owned();
+        vec![
+            vec![Bit::Time(said.at)],
+            vec![if is_bad(said) { Bit::Bad(level) } else { Bit::Soft(level) }],
+            vec![Bit::Code(said.text.clone())],
+        ]
+    };
+    Table {
+        id: "log",
+        columns: &["When", "Level", "Line"],
+        rows: said.iter().take(most).map(row).collect(),
+        empty: page::text("The log has said nothing of it since the start."),
+    }
+}
+
+/// Lists the components connected to this one, if there are any.
+fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
+    let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
+    let from: Vec<String> = from.map(|other| other.id.clone()).collect();
+    let lists = [
+        ("Gets data from", &from),
+        ("Gives data to", &info.data_flow_edges_to),
+        ("Refers to", &info.references_to),
+        ("Is referred to by", &info.referenced_by),
+    ];
+    let line = |(name, ids): (&str, &Vec<String>)| {
+        (name.to_owned(), page::joined(ids.iter().map(|id| page::component(id)), ", "))
+    };
+    let list: Vec<_> = lists.into_iter().filter(|(_, ids)| !ids.is_empty()).map(line).collect();
+    (!list.is_empty()).then(|| Part::Section("Neighbours", vec![Part::List("neighbours", list)]))
+}
+
+/// Renders statements, and links to long lists instead of including them.
+fn body_of(id: &str, place: &'static str, body: &[Statement]) -> Vec<Part> {
+    let has_pages = place != "debug";
+    let short: Vec<Statement> =
+        body.iter().filter(|one| !has_pages || value::long(one).is_none()).cloned().collect();
+    let mut parts = Vec::new();
+    if !short.is_empty() {
+        parts.push(Part::Code(place, lines(&short).into_iter().map(page::text).collect()));
+    }
+    for (name, elements) in body.iter().filter(|_| has_pages).filter_map(value::long) {
+        let text = format!("{name}: {}", page::count(elements.len(), "element"));
+        parts.push(Part::Text(vec![link(format!("/component/{id}/{place}/{name}"), text)]));
+    }
+    parts
+}
+
+/// Formats statements in configuration syntax, with secrets redacted.
+fn lines(body: &[Statement]) -> Vec<String> {
+    let text: String = body.iter().map(ToString::to_string).collect();
+    // Formatting fails for values without a literal syntax, such as receivers.
+    let text = syntax::format("", &text).unwrap_or(text);
+    let mut lines: Vec<String> = text.lines().take(MAX_LINES + 1).map(str::to_owned).collect();
+    if lines.len() > MAX_LINES {
+        lines.truncate(MAX_LINES);
+        lines.push("… the rest is in the JSON".to_owned());
+    }
+    lines
+}

@@ -1,0 +1,305 @@
+//! `/`: the overview, with current problems, throughput and components.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::{Duration, SystemTime};
+
+use runtime::ComponentInfo;
+
+use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, text};
+use super::targets::pages;
+use super::{Asked, query, without};
+use crate::api::delivery;
+use crate::api::flows::{self, Flow, Summary};
+use crate::api::problems::{self, Problem, Severity};
+use crate::api::rates::Rate;
+use crate::{Api, why_not_ready};
+
+/// The maximum number of listed problems.
+const PROBLEMS: usize = 20;
+/// The maximum number of nodes listed for a problem.
+const NODES: usize = 5;
+/// Components on a page.
+const ROWS: usize = 100;
+
+/// Returns the numbers of failures and of warnings on this node.
+pub(super) fn trouble(api: &Api) -> (usize, usize) {
+    let problems = problems::own(api);
+    let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy).count();
+    (failures, problems.len() - failures)
+}
+
+pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
+    let components = api.controller.components();
+    let ((problems, mut warnings), (flows, silent)) =
+        tokio::join!(problems::everywhere(api), flows::everywhere(api));
+    // The same nodes usually miss both requests.
+    if warnings.is_empty() {
+        warnings = silent;
+    }
+    let lost = super::cluster::lost(api);
+    let is_partial = !warnings.is_empty() || !lost.is_empty();
+    let answer = match why_not_ready(api) {
+        Some(why) => {
+            let more = vec![text(capital(&why) + ".")];
+            Part::Answer { title: "This node is not ready".to_owned(), more }
+        }
+        None => {
+            let title = answer(components.len(), &problems, is_partial);
+            Part::Answer { title, more: vec![text(load(api))] }
+        }
+    };
+    let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
+    let titles = match nodes {
+        1 => ["What flows", "Where data goes", "Components"],
+        _ => ["What flows through the cluster", "Where data goes from this node", "Components of this node"],
+    };
+    let left = vec![
+        answer,
+        Part::Notes(without(warnings).into_iter().chain(lost).collect()),
+        listed(api, &problems),
+        Part::Section(titles[0], vec![Part::Table(flowing(&flows))]),
+        Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
+    ];
+    let (table, pages) = table(api, &components, &problems, asked);
+    let right =
+        Part::Section(titles[2], vec![Part::Form(filter(asked)), Part::Table(table), Part::Pages(pages)]);
+    Page { title: "Overview".to_owned(), parts: vec![Part::Split([left, vec![right]])] }
+}
+
+fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
+    let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
+    let broken: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
+    // Other nodes may have components that this one lacks.
+    let all = count(components.max(broken.len()), "component");
+    match (broken.len(), problems) {
+        (0, []) if components == 0 => "Nothing runs: there are no components".to_owned(),
+        (0, []) if is_partial => "What has answered works, but not every node has".to_owned(),
+        (0, []) => "Everything works".to_owned(),
+        (0, [only]) => only.what.clone(),
+        (0, _) => format!("All components run, with {}", count(problems.len(), "problem")),
+        (1, _) => format!("1 of {all} does not work"),
+        (broken, _) => format!("{} of {all} do not work", page::number(broken as u64)),
+    }
+}
+
+fn capital(text: &str) -> String {
+    match text.split_once(' ') {
+        // IDs stay as they are.
+        Some((first, _)) if !first.bytes().all(|byte| byte.is_ascii_lowercase()) => text.to_owned(),
+        _ => {
+            text.chars().take(1).map(|first| first.to_ascii_uppercase()).chain(text.chars().skip(1)).collect()
+        }
+    }
+}
+
+/// Describes this node's workload.
+fn load(api: &Api) -> String {
+    let (targets, _) = api.targets.counts();
+    let nodes = api.cluster.as_ref().map(|cluster| cluster.peers().len());
+    match nodes {
+        Some(nodes) if nodes > 1 => {
+            format!(
+                "This node scrapes {}; {} share the work.",
+                count(targets, "target"),
+                count(nodes, "node")
+            )
+        }
+        _ if targets == 0 => "It runs alone.".to_owned(), // e.g. it only collects logs
+        _ => format!("It scrapes {} and runs alone.", count(targets, "target")),
+    }
+}
+
+/// Problems with the nodes that have them.
+pub(super) fn listed(api: &Api, problems: &[Problem]) -> Part {
+    let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
+    let first = problems.iter().take(PROBLEMS).map(|problem| shown(problem, nodes));
+    Part::Problems(first.collect(), problems.len().saturating_sub(PROBLEMS))
+}
+
+fn shown(problem: &Problem, nodes: usize) -> page::Problem {
+    let state = if problem.state == Severity::Unhealthy { State::Unhealthy } else { State::Degraded };
+    let mut on: Line = problem.component.iter().map(|id| page::component(id)).collect();
+    on.push(Bit::Text(match problem.nodes.len() {
+        _ if nodes == 1 => String::new(),
+        all if all == nodes => format!(" on all {nodes} nodes"),
+        some if some > NODES => {
+            format!(" on {} and {} more", problem.nodes[..NODES].join(", "), some - NODES)
+        }
+        _ => format!(" on {}", problem.nodes.join(", ")),
+    }));
+    let down = problem.component.as_ref().filter(|_| problem.down.is_some());
+    page::Problem {
+        state,
+        what: problem.what.clone(),
+        on,
+        why: problem.error.clone(),
+        since: problem.since(),
+        meanwhile: meanwhile(problem),
+        advice: problem.advice.clone().unwrap_or_default(),
+        see: down
+            .map(|id| link(query("/targets", [("pool", &**id), ("health", "down")]), "Those that are down")),
+    }
+}
+
+/// Describes the queued and lost data of a failing writer.
+fn meanwhile(problem: &Problem) -> String {
+    let (Some(waiting), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
+    let lost =
+        if lost == 0 { "nothing is lost".to_owned() } else { format!("{} are lost", page::number(lost)) };
+    let full = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
+        format!(
+            " The disk is full in about {}, if it goes on like this.",
+            page::span(Duration::from_secs(seconds))
+        )
+    });
+    format!("{} wait to be sent, {lost}.{}", page::number(waiting), full.unwrap_or_default())
+}
+
+/// Renders the received, sent and lost items of all nodes, by kind.
+fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
+    let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
+        let flow = Summary::of(steps)?;
+        let rate = |per_second| text(Rate { items: "", per_second }.short());
+        let is_otlp = flows::OPEN_TELEMETRY.contains(&&**kind);
+        let of = is_otlp.then(|| Bit::Soft(" of OpenTelemetry".to_owned()));
+        Some(vec![
+            text(capital(kind)).into_iter().chain(of).collect(),
+            rate(flow.came),
+            rate(flow.sent),
+            vec![Bit::Course(flow.history)],
+            text(page::number(flow.waiting)),
+            match is_otlp {
+                true => vec![Bit::Soft("not counted".to_owned())],
+                false => text(page::number(flow.left_out)),
+            },
+            if flow.lost > 0 { vec![Bit::Bad(page::number(flow.lost))] } else { text("0") },
+        ])
+    };
+    Table {
+        id: "flows",
+        columns: &[
+            "Signal",
+            "Comes in#",
+            "Goes out#",
+            "~Out, last 30 min",
+            "Waiting#",
+            "Dropped on the way#",
+            "Lost#",
+        ],
+        rows: flows.iter().filter_map(row).collect(),
+        empty: text("Nothing has been counted yet: that happens every 30 s."),
+    }
+}
+
+fn size(bytes: u64) -> String {
+    match bytes >> 20 {
+        0..10 => format!("{} KiB", page::number(bytes.div_ceil(1 << 10))),
+        mebibytes => format!("{} MiB", page::number(mebibytes)),
+    }
+}
+
+/// Adds the signal to an OpenTelemetry endpoint, because its exporter has one endpoint per signal.
+fn endpoint_of(url: &str, items: &str) -> Line {
+    let is_one_of_several = flows::OPEN_TELEMETRY.contains(&items);
+    let items = if is_one_of_several { format!(" {items}") } else { String::new() };
+    vec![Bit::Code(url.to_owned()), Bit::Soft(items)]
+}
+
+/// Lists the endpoints of all components, or of one.
+pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
+    let figure = |endpoint: &serde_json::Value, name: &str| {
+        text(endpoint[name].as_u64().map(page::number).unwrap_or_else(|| "?".to_owned()))
+    };
+    let row = |endpoint: serde_json::Value| {
+        let word = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
+        let behind = endpoint["behindSeconds"]
+            .as_u64()
+            .map(|seconds| format!("{seconds} s"))
+            .unwrap_or_else(|| if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "" }.to_owned());
+        vec![
+            endpoint_of(&word("url"), &word("items")),
+            vec![page::component(&word("component"))],
+            figure(&endpoint, "waitingSamples"),
+            match endpoint["diskBytes"].as_u64() {
+                Some(bytes @ 1..) => text(size(bytes)),
+                _ => Line::new(),
+            },
+            text(behind),
+            figure(&endpoint, "lostSamples"),
+        ]
+    };
+    Table {
+        id: "endpoints",
+        columns: &["Endpoint", "Component", "Waiting#", "On disk#", "Behind#", "Lost#"],
+        rows: delivery::own(&api.controller, &api.flows)
+            .into_iter()
+            .filter(|endpoint| component.is_none_or(|id| endpoint["component"] == id))
+            .map(row)
+            .collect(),
+        empty: text("No component sends data."),
+    }
+}
+
+fn filter(asked: &Asked) -> Form {
+    let states = [("", "all"), ("trouble", "only those with trouble")];
+    Form {
+        action: None,
+        button: "Filter",
+        fields: vec![
+            Field {
+                name: "q",
+                label: "Name or message",
+                value: asked.get("q").to_owned(),
+                control: Control::Search(""),
+            },
+            Field {
+                name: "health",
+                label: "Show",
+                value: asked.get("health").to_owned(),
+                control: Control::Choice(
+                    states.map(|(value, text)| (value.to_owned(), text.to_owned())).into(),
+                ),
+            },
+        ],
+    }
+}
+
+fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &Asked) -> (Table, Line) {
+    let rates = api.rates.now();
+    let here = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
+    let troubled: HashSet<&String> = here.filter_map(|problem| problem.component.as_ref()).collect();
+    // Alloy's API reports a degraded component as healthy.
+    let state = |component: &ComponentInfo| match State::from(&component.health) {
+        State::Healthy if troubled.contains(&component.id) => State::Degraded,
+        state => state,
+    };
+    let wanted = asked.get("q").to_lowercase();
+    let is_wanted = |component: &&ComponentInfo| {
+        let is_well = state(component) == State::Healthy;
+        let words = format!("{} {}", component.id, component.health.message).to_lowercase();
+        words.contains(&wanted) && (asked.get("health").is_empty() || !is_well)
+    };
+    let mut shown: Vec<&ComponentInfo> = components.iter().filter(is_wanted).collect();
+    shown.sort_by_cached_key(|component| (state(component), component.id.clone()));
+    let at = asked.get("page").parse().unwrap_or(1).clamp(1, shown.len().div_ceil(ROWS).max(1));
+    let pages = if shown.len() > ROWS { pages(at, shown.len(), ROWS, asked) } else { Line::new() };
+    let row = |component: &ComponentInfo| {
+        vec![
+            vec![page::component(&component.id)],
+            page::state(state(component)),
+            text(&component.health.message),
+            text(page::rate(rates.get(&component.id))),
+            page::since(component.health.since.min(SystemTime::now())),
+        ]
+    };
+    let table = Table {
+        id: "components",
+        columns: &["Component", "State", "What it says", "Output#", "Since#"],
+        rows: shown.into_iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        empty: match components {
+            [] => text("None."),
+            _ => vec![Bit::Text("No component is like this. ".to_owned()), link("/", "Show all")],
+        },
+    };
+    (table, pages)
+}

@@ -1,0 +1,308 @@
+//! The format-independent model of a page, from which HTML and text are rendered.
+
+use std::time::{Duration, SystemTime};
+
+use component::{Health, HealthState};
+
+use crate::api::rates::Rate;
+
+/// A piece of a line.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Bit {
+    /// Plain text.
+    Text(String),
+    /// De-emphasized text.
+    Soft(String),
+    /// Text that indicates a problem.
+    Bad(String),
+    /// IDs, URLs and code.
+    Code(String),
+    /// A link to a path of this collector.
+    Link { to: String, text: String, is_code: bool },
+    /// An icon for a state, shown next to its name.
+    Mark(State),
+    /// A point in time.
+    Time(SystemTime),
+    /// A sparkline.
+    Course(Vec<u64>),
+    /// A bar chart of loads, each relative to the mean.
+    Loads(Vec<f64>),
+}
+
+/// A sequence of inline pieces.
+pub type Line = Vec<Bit>;
+
+/// A displayed health state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// It has failed.
+    Unhealthy,
+    /// It has ended.
+    Exited,
+    /// It works only partly.
+    Degraded,
+    /// Nothing is known yet.
+    Unknown,
+    /// It works.
+    Healthy,
+}
+
+impl State {
+    /// The state's name.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Unhealthy => "unhealthy",
+            Self::Exited => "exited",
+            Self::Degraded => "degraded",
+            Self::Unknown => "unknown",
+            Self::Healthy => "healthy",
+        }
+    }
+}
+
+impl From<&Health> for State {
+    fn from(health: &Health) -> Self {
+        match health.state {
+            HealthState::Healthy if health.is_flawed => Self::Degraded,
+            HealthState::Healthy => Self::Healthy,
+            HealthState::Unknown => Self::Unknown,
+            HealthState::Unhealthy => Self::Unhealthy,
+            HealthState::Exited => Self::Exited,
+        }
+    }
+}
+
+/// A page.
+#[derive(Debug, Default)]
+pub struct Page {
+    /// The title of the browser tab.
+    pub title: String,
+    /// The parts from top to bottom, starting with the summary.
+    pub parts: Vec<Part>,
+}
+
+/// A part of a page. Parts with an ID update live.
+#[derive(Debug)]
+pub enum Part {
+    /// The page's headline and supporting lines.
+    Answer { title: String, more: Vec<Line> },
+    /// Caveats about the page's data, often empty.
+    Notes(Vec<String>),
+    /// Pagination links.
+    Pages(Line),
+    /// Problems, most severe first, and the number of omitted ones.
+    Problems(Vec<Problem>, usize),
+    /// A heading and its content.
+    Section(&'static str, Vec<Part>),
+    /// Sections that are shown side by side if they fit.
+    Columns(Vec<Part>),
+    /// Two groups of parts, stacked, or side by side in very wide windows.
+    Split([Vec<Part>; 2]),
+    /// A paragraph.
+    Text(Line),
+    /// Rows of cells.
+    Table(Table),
+    /// A definition list with an ID.
+    List(&'static str, Vec<(String, Line)>),
+    /// Lines of code.
+    Code(&'static str, Vec<Line>),
+    /// A form that requests a page with other query parameters.
+    Form(Form),
+    /// A live stream that keeps the newest `rows` items.
+    Stream { rows: usize },
+    /// The component graph.
+    Graph { svg: String, focus: String },
+}
+
+/// A displayed problem.
+#[derive(Debug)]
+pub struct Problem {
+    /// The severity.
+    pub state: State,
+    /// A short summary.
+    pub what: String,
+    /// The affected component and nodes.
+    pub on: Line,
+    /// The original error message.
+    pub why: String,
+    /// When it started.
+    pub since: Option<SystemTime>,
+    /// The effect on data.
+    pub meanwhile: String,
+    /// A remedy.
+    pub advice: String,
+    /// A link to details.
+    pub see: Option<Bit>,
+}
+
+/// Rows of cells.
+#[derive(Debug, Default)]
+pub struct Table {
+    /// Unique on its page.
+    pub id: &'static str,
+    /// The column headers. A `#` suffix marks a numeric column, and a `~` prefix one that narrow windows
+    /// hide.
+    pub columns: &'static [&'static str],
+    /// One cell per column.
+    pub rows: Vec<Vec<Line>>,
+    /// The message for an empty table.
+    pub empty: Line,
+}
+
+/// A column of a table.
+pub struct Column {
+    /// Its index in a row.
+    pub at: usize,
+    pub head: &'static str,
+    pub is_number: bool,
+    pub is_extra: bool,
+}
+
+impl Table {
+    /// Returns the columns that have any content.
+    pub fn shown(&self) -> Vec<Column> {
+        let is_said = |bit: &Bit| !matches!(bit, Bit::Text(text) | Bit::Code(text) if text.is_empty());
+        let is_used = |at: usize| self.rows.iter().filter_map(|row| row.get(at)).flatten().any(is_said);
+        let column = |(at, head): (usize, &&'static str)| Column {
+            at,
+            head: head.trim_matches(['~', '#']),
+            is_number: head.ends_with('#'),
+            is_extra: head.starts_with('~'),
+        };
+        self.columns.iter().enumerate().filter(|(at, _)| is_used(*at)).map(column).collect()
+    }
+}
+
+/// A query form.
+#[derive(Debug, Default)]
+pub struct Form {
+    /// The path to submit to, or `None` for the current page.
+    pub action: Option<&'static str>,
+    /// The input fields.
+    pub fields: Vec<Field>,
+    /// The label of the submit button.
+    pub button: &'static str,
+}
+
+/// An input field.
+#[derive(Debug)]
+pub struct Field {
+    /// The query parameter.
+    pub name: &'static str,
+    /// The displayed label.
+    pub label: &'static str,
+    /// The current value.
+    pub value: String,
+    /// The type of input.
+    pub control: Control,
+}
+
+/// The type of input.
+#[derive(Debug)]
+pub enum Control {
+    /// A text field with a placeholder.
+    Search(&'static str),
+    /// A non-negative number.
+    Number,
+    /// A selection, as pairs of value and label.
+    Choice(Vec<(String, String)>),
+    /// A checkbox.
+    Check,
+    /// A hidden field that preserves its value.
+    Hidden,
+}
+
+/// The URL of the complete list of problems.
+pub const ALL_PROBLEMS: &str = "/api/v1/problems?scope=cluster";
+/// A node with more than this multiple of the mean load is highlighted as overloaded.
+pub const UNEVEN: f64 = 1.3;
+
+/// Plain text as a line.
+pub fn text(text: impl Into<String>) -> Line {
+    vec![Bit::Text(text.into())]
+}
+
+/// A link.
+pub fn link(to: impl Into<String>, text: impl Into<String>) -> Bit {
+    Bit::Link { to: to.into(), text: text.into(), is_code: false }
+}
+
+/// A link to a component, under its ID.
+pub fn component(id: &str) -> Bit {
+    Bit::Link { to: format!("/component/{id}"), text: id.to_owned(), is_code: true }
+}
+
+/// Joins pieces with a separator.
+pub fn joined(bits: impl IntoIterator<Item = Bit>, between: &str) -> Line {
+    bits.into_iter().flat_map(|bit| [Bit::Text(between.to_owned()), bit]).skip(1).collect()
+}
+
+/// Renders a state as an icon and its name.
+pub fn state(state: State) -> Line {
+    let word = state.word().to_owned();
+    let is_bad = matches!(state, State::Unhealthy | State::Exited);
+    vec![Bit::Mark(state), if is_bad { Bit::Bad(word) } else { Bit::Text(word) }]
+}
+
+/// A point in time and how long ago that is.
+pub fn since(at: SystemTime) -> Line {
+    vec![Bit::Time(at), Bit::Text(format!(", {}", span(at.elapsed().unwrap_or_default())))]
+}
+
+/// Converts milliseconds since the epoch to a time. Returns `None` for 0.
+pub fn at(ms: i64) -> Option<SystemTime> {
+    let ms = u64::try_from(ms).ok().filter(|ms| *ms > 0)?;
+    Some(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
+}
+
+/// `10,000`
+pub fn number(number: u64) -> String {
+    let digits = number.to_string();
+    let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            grouped.push(',');
+        }
+        grouped.push(digit);
+    }
+    grouped
+}
+
+/// `1 target`, `2 targets`
+pub fn count(count: usize, one: &str) -> String {
+    format!("{} {one}{}", number(count as u64), if count == 1 { "" } else { "s" })
+}
+
+/// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
+pub fn rate(rates: Option<&Vec<Rate>>) -> String {
+    let one = |rate: &Rate| match rate.per_second {
+        few @ 0.05..9.95 => format!("{few:.1} {}/s", rate.items),
+        many => format!("{} {}/s", number(many.round() as u64), rate.items),
+    };
+    rates.into_iter().flatten().map(one).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a duration in a single unit.
+pub fn span(time: Duration) -> String {
+    let seconds = time.as_secs();
+    match seconds {
+        0 => format!("{} ms", time.as_millis()),
+        1..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        7200..172_800 => format!("{} h", seconds / 3600),
+        _ => format!("{} d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_times_are_as_people_write_them() {
+        assert_eq!([0, 999, 1000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
+        assert_eq!((count(1, "target"), count(0, "target")), ("1 target".to_owned(), "0 targets".to_owned()));
+        let spans = [7, 119_000, 120_000, 7_200_000, 200_000_000].map(Duration::from_millis).map(span);
+        assert_eq!(spans, ["7 ms", "119 s", "2 min", "2 h", "2 d"]);
+    }
+}

@@ -1,0 +1,175 @@
+//! `/target/{component}/{key}`: a target's owner, last scrape and origin.
+
+use std::time::SystemTime;
+
+use serde_json::Value;
+
+use super::page::{self, Bit, Line, Page, Part, Table, link, text};
+use super::{Asked, query, without};
+use crate::api::explain;
+use crate::api::listing::{self, Row, Wanted};
+use crate::{Api, zones_in_words};
+
+pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> {
+    let (pool, key) = place.rsplit_once('/')?;
+    // Only the owner knows the target's status, and it may be another node.
+    let word = |name: &str| asked.get(name).to_owned();
+    let wanted = Wanted {
+        pool: pool.to_owned(),
+        key: key.to_owned(),
+        node: word("node"),
+        url: word("url"),
+        rows: 1,
+        ..Wanted::default()
+    };
+    let explained = explain::by_key(api, pool, u64::from_str_radix(key, 16).ok()?);
+    let ((found, mut silent), explained) = tokio::join!(listing::everywhere(api, &wanted), explained);
+    let mut row = found.rows.into_iter().next();
+    if row.is_none() && !wanted.node.is_empty() {
+        // The target may have moved to another node.
+        let wanted = Wanted { node: String::new(), ..wanted };
+        let (found, warnings) = listing::everywhere(api, &wanted).await;
+        (row, silent) = (found.rows.into_iter().next(), warnings);
+    }
+    let row = match (row, &explained) {
+        (None, None) if silent.is_empty() => return None,
+        // The target may currently have no owner.
+        (row, _) => row.unwrap_or_default(),
+    };
+    let target = explained.unwrap_or_default();
+    let known = target["scrapeUrl"].as_str().unwrap_or_default();
+    let url = if row.url.is_empty() { known } else { &row.url };
+    let mut health = match (&*row.health, &row.error) {
+        ("down", error) => vec![Bit::Bad(format!("Down: {error}"))],
+        ("up", _) => text("Up"),
+        _ if !silent.is_empty() => {
+            text("Unknown: whoever scrapes it may be among those who have not answered")
+        }
+        _ => text("Not scraped yet"),
+    };
+    if let Some(since) = page::at(row.since_ms) {
+        health.push(Bit::Text(" since ".to_owned()));
+        health.extend(page::since(since));
+    }
+    let title = if url.is_empty() { key } else { url };
+    let mut parts =
+        vec![Part::Answer { title: title.to_owned(), more: vec![health] }, Part::Notes(without(silent))];
+    parts.push(Part::Columns(vec![
+        Part::Section("Who scrapes it", vec![Part::List("owner", owner(&target, &row, pool))]),
+        Part::Section("Last scrape", vec![Part::List("last", last(&row, url))]),
+        Part::Section("Labels of its series", vec![Part::List("labels", labels(&target["labels"]))]),
+    ]));
+    parts.push(Part::Section("Where it comes from", vec![Part::Table(way(&target, pool))]));
+    parts.push(Part::Section(
+        "Discovered with",
+        vec![Part::List("discovered", labels(&target["discoveredLabels"]))],
+    ));
+    Some(Page { title: url.to_owned(), parts })
+}
+
+/// Keeps the items with a non-empty value.
+fn said(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
+    items
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| (name.to_owned(), text(value)))
+        .collect()
+}
+
+fn time(value: &Value) -> Option<SystemTime> {
+    Some(value.as_str()?.parse::<jiff::Timestamp>().ok()?.into())
+}
+
+fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
+    let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let node = row.node.clone();
+    let views = target["views"].as_array().into_iter().flatten();
+    let holder = views.filter(|view| view["stands"] == "held").find(|view| view["node"] == node);
+    let mut list = Vec::new();
+    if !node.is_empty() {
+        list.push(("Node".to_owned(), vec![link(query("/targets", [("node", &*node)]), &*node)]));
+    }
+    if !node.is_empty() && target["views"].as_array().is_none_or(Vec::is_empty) {
+        let why = "its component has no clustering, so that each node scrapes all of its targets";
+        list.push(("Why there".to_owned(), text(why)));
+    }
+    if let Some(holder) = holder {
+        list.extend(time(&holder["since"]).map(|at| ("Since".to_owned(), page::since(at))));
+        list.extend(said(vec![("Why there", word(&holder["reason"]))]));
+    }
+    if node.is_empty() {
+        list.push(("Node".to_owned(), text("nobody at this moment")));
+    }
+    let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
+    let next = target["candidates"].as_array().into_iter().flatten().map(|next| word(&next["node"]));
+    let next: Vec<String> = next.filter(|next| is_shared && *next != node).take(3).collect();
+    // This node has no schedule for a target that only other nodes know.
+    let when = target["slots"]["phaseMs"].as_u64().map(|phase| {
+        let interval = word(&target["scrapeInterval"]);
+        format!("every {interval}, {phase} ms after each full interval, on whichever node")
+    });
+    let wait = time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
+    list.extend(said(vec![
+        ("Zone", zones_in_words(target).unwrap_or_default()),
+        ("Next in line", next.join(", then ")),
+        ("When", when.unwrap_or_default()),
+        ("Next scrape", wait.map(|wait| format!("in {}", page::span(wait))).unwrap_or_default()),
+    ]));
+    list.push(("Component".to_owned(), vec![page::component(pool)]));
+    list
+}
+
+fn last(row: &Row, url: &str) -> Vec<(String, Line)> {
+    let ago = page::at(row.last_ms).map(|at| at.elapsed().unwrap_or_default());
+    said(vec![
+        ("When", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::span(ago)))),
+        ("Took", format!("{} ms", row.took_ms)),
+        ("Gave", page::count(row.samples, "sample")),
+        ("Try it", format!("curl '{}'", url.replace('\'', "%27"))),
+    ])
+}
+
+fn labels(labels: &Value) -> Vec<(String, Line)> {
+    let labels = labels.as_object().into_iter().flatten();
+    labels
+        .map(|(name, value)| (name.clone(), vec![Bit::Code(value.as_str().unwrap_or_default().to_owned())]))
+        .collect()
+}
+
+/// Lists the components that the target passed through, with the changes that their rules made.
+fn way(target: &Value, pool: &str) -> Table {
+    let mut rows: Vec<Vec<Line>> = Vec::new();
+    for hop in target["way"].as_array().into_iter().flatten() {
+        let component = vec![page::component(hop["component"].as_str().unwrap_or_default())];
+        let steps = hop["steps"].as_array().map_or(&[][..], Vec::as_slice);
+        let idle: Vec<String> =
+            hop["rulesWithoutEffect"].as_array().into_iter().flatten().map(Value::to_string).collect();
+        if steps.is_empty() && idle.is_empty() {
+            rows.push(vec![component, Line::new(), text("gives it")]);
+            continue;
+        }
+        for step in steps {
+            let changes = step["changes"].as_array().into_iter().flatten().map(change);
+            rows.push(vec![
+                component.clone(),
+                text(step["rule"].to_string()),
+                text(changes.collect::<Vec<_>>().join(", ")),
+            ]);
+        }
+        if !idle.is_empty() {
+            rows.push(vec![
+                component,
+                Line::new(),
+                vec![Bit::Soft(format!("no effect: rule {}", idle.join(", ")))],
+            ]);
+        }
+    }
+    rows.push(vec![vec![page::component(pool)], Line::new(), text("scrapes it")]);
+    Table { id: "way", columns: &["Component", "Rule#", "What it does"], rows, ..Table::default() }
+}
+
+/// `job: "" → "a"`
+fn change(change: &Value) -> String {
+    let word = |field: &str| change[field].as_str().map_or("none".to_owned(), |value| format!("{value:?}"));
+    format!("{}: {} → {}", change["label"].as_str().unwrap_or_default(), word("before"), word("after"))
+}

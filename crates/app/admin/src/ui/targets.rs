@@ -1,0 +1,255 @@
+//! `/targets`: the targets of all nodes, with failures and their causes.
+
+use std::time::Duration;
+
+use super::page::{
+    self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, number, span, text,
+};
+use super::{Asked, query, without};
+use crate::Api;
+use crate::api::dropped::{self, Dropped, Question};
+use crate::api::listing::{self, Listing, Order, Row, Wanted};
+
+/// Rows of a page.
+const ROWS: usize = 100;
+/// The value of the `health` parameter that selects dropped targets.
+const DROPPED: &str = "dropped";
+/// Causes that are listed.
+const MAX_CAUSES: usize = 20;
+/// The maximum number of discovery components listed when there are no targets.
+const MAX_SOURCES: usize = 10;
+/// The maximum length of a URL or cause in a link.
+const MAX_LINKED: usize = 500;
+/// The last reachable page. Further targets require a filter.
+const MAX_PAGE: usize = 1_000;
+
+pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
+    let at = asked.get("page").parse::<usize>().unwrap_or(1).clamp(1, MAX_PAGE);
+    if asked.get("health") == DROPPED {
+        return left_out(api, asked, at);
+    }
+    let word = |name: &str| asked.get(name).to_owned();
+    let wanted = Wanted {
+        q: asked.get("q").to_lowercase(),
+        job: word("job"),
+        node: word("node"),
+        pool: word("pool"),
+        health: word("health"),
+        rows: at * ROWS,
+        order: Order::named(asked.get("sort")).unwrap_or_default(),
+        ..Wanted::default()
+    };
+    let (listing, warnings) = listing::everywhere(api, &wanted).await;
+    let title = match (listing.found, listing.down) {
+        (0, _) if listing.all == 0 && asked.query.is_empty() => "There are no targets".to_owned(),
+        (0, _) => "No target is like this".to_owned(),
+        (found, 0) => format!("{}, and none is down", count(found, "target")),
+        (found, 1) => format!("1 of {} is down", count(found, "target")),
+        (found, down) => format!("{} of {} are down", number(down as u64), count(found, "target")),
+    };
+    let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that have answered") };
+    let more = match (asked.query.is_empty(), listing.all) {
+        (true, 0) => sources(api),
+        (true, _) => {
+            vec![vec![link(query("/targets", [("health", DROPPED)]), "Those that a rule leaves out")]]
+        }
+        (false, _) => vec![vec![link("/targets", "Show all")]],
+    };
+    let more = if listing.found == 0 && !asked.get("q").is_empty() {
+        let among = query("/targets", [("health", DROPPED), ("q", asked.get("q"))]);
+        more.into_iter().chain([vec![link(among, "Look among those that a rule leaves out")]]).collect()
+    } else {
+        more
+    };
+    let at = at.min(listing.shown.div_ceil(ROWS).max(1));
+    let table = Table {
+        id: "targets",
+        columns: &["Target", "Error, or labels", "Job", "Scraped by", "Last scrape#", "~Took#", "Samples#"],
+        rows: listing.rows.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        empty: text("None."),
+    };
+    let parts = vec![
+        Part::Answer { title, more },
+        Part::Notes(without(warnings)),
+        Part::Form(filter(api, &listing, asked)),
+        Part::Table(causes(&listing)),
+        Part::Section(
+            "Targets",
+            vec![Part::Table(table), Part::Pages(pages(at, listing.shown, ROWS, asked))],
+        ),
+    ];
+    Page { title: count(listing.shown, "target"), parts }
+}
+
+/// Explains an empty target list with the health of the discovery components.
+fn sources(api: &Api) -> Vec<Line> {
+    if api.targets.pools().is_empty() {
+        return vec![text("No component scrapes.")];
+    }
+    let all = api.controller.components().into_iter().filter(|one| one.name.starts_with("discovery."));
+    let says = all.map(|one| vec![page::component(&one.id), Bit::Text(format!(": {}", one.health.message))]);
+    let dropped = vec![link(query("/targets", [("health", DROPPED)]), "What the rules leave out")];
+    says.take(MAX_SOURCES).chain([dropped]).collect()
+}
+
+/// Lists the discovered targets that are not scraped.
+fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
+    let question = Question { q: asked.get("q").to_owned(), limit: ROWS, after: (at - 1) * ROWS };
+    let (count, all) = dropped::all(api, &question);
+    let title = match count {
+        0 if !question.q.is_empty() => "No target that is left out is like this".to_owned(),
+        0 => "Everything that is discovered is scraped".to_owned(),
+        _ => format!("{} not scraped", page::count(count, "discovered target")),
+    };
+    let row = |one: Dropped| {
+        let why = one.rule.map_or(one.why.clone(), |rule| format!("rule {rule}: {}", one.why));
+        let labels = vec![Bit::Soft(one.labels.to_string())];
+        vec![vec![Bit::Code(one.address)], vec![page::component(&one.component)], text(why), labels]
+    };
+    let table = Table {
+        id: "dropped",
+        columns: &["Address", "Left out by", "Why", "Labels"],
+        rows: all.into_iter().map(row).collect(),
+        empty: text("None."),
+    };
+    let more = vec![vec![link("/targets", "Show those that are scraped")]];
+    let pages = Part::Pages(pages(at, count, ROWS, asked));
+    let mut filter = filter(api, &Listing::default(), asked);
+    filter.fields.retain(|field| ["q", "health"].contains(&field.name));
+    let parts = vec![Part::Answer { title, more }, Part::Form(filter), Part::Table(table), pages];
+    Page { title: "Left out".to_owned(), parts }
+}
+
+/// Converts a target's health to a state.
+pub(super) fn state(health: &str) -> State {
+    match health {
+        "up" => State::Healthy,
+        "down" => State::Unhealthy,
+        _ => State::Unknown,
+    }
+}
+
+fn row(target: &Row) -> Vec<Line> {
+    let ago = page::at(target.last_ms).map(|at| at.elapsed().unwrap_or_default());
+    // Pools of replicas end in `#1` and so on.
+    let place = format!("/target/{}/{}", target.pool.replace('#', "%23"), target.key);
+    let url = if target.url.len() <= MAX_LINKED { &*target.url } else { "" };
+    let to = query(&place, [("node", &*target.node), ("url", url)]);
+    vec![
+        vec![Bit::Mark(state(&target.health)), Bit::Link { to, text: target.url.clone(), is_code: true }],
+        vec![match target.error.is_empty() {
+            true => Bit::Soft(target.labels.clone()),
+            false => Bit::Bad(target.error.clone()),
+        }]
+        .into_iter()
+        .chain(name(target).map(Bit::Soft))
+        .collect(),
+        text(&target.job),
+        text(&target.node),
+        text(ago.map_or("not yet".to_owned(), |ago| format!("{} s ago", ago.as_secs()))),
+        text(span(Duration::from_millis(target.took_ms))),
+        text(number(target.samples as u64)),
+    ]
+}
+
+/// Returns the instance of a failing target, if its URL does not contain it.
+fn name(target: &Row) -> Option<String> {
+    let is_new =
+        !target.error.is_empty() && !target.instance.is_empty() && !target.url.contains(&target.instance);
+    is_new.then(|| format!(" instance {}", target.instance))
+}
+
+/// Failures by job and cause, the commonest first.
+pub(super) fn causes(listing: &Listing) -> Table {
+    let mut causes: Vec<(usize, &String, &String)> = Vec::new();
+    for (job, of_job) in &listing.causes {
+        causes.extend(of_job.iter().map(|(cause, count)| (*count, job, cause)));
+    }
+    causes.sort_by_key(|(count, ..)| std::cmp::Reverse(*count));
+    let row = |(count, job, cause): (usize, &String, &String)| {
+        vec![vec![link(like(job, cause), job)], text(number(count as u64)), vec![Bit::Bad(cause.clone())]]
+    };
+    causes.truncate(MAX_CAUSES);
+    let rest = listing.down.saturating_sub(causes.iter().map(|(count, ..)| count).sum()) as u64;
+    let rest =
+        (rest > 0).then(|| vec![text("others"), text(number(rest)), text("Filter to see their causes.")]);
+    let rows = causes.into_iter().map(row).chain(rest).collect();
+    Table { id: "causes", columns: &["Job", "Down#", "Cause"], rows, ..Table::default() }
+}
+
+/// Links to a job's targets with this failure cause, by searching for its longest address-free part.
+fn like(job: &str, cause: &str) -> String {
+    let shared = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
+    let shared = &shared[..shared.floor_char_boundary(MAX_LINKED)];
+    let job = if job.len() <= MAX_LINKED { job } else { "" };
+    query("/targets", [("job", job), ("health", "down"), ("q", shared.trim_matches([':', ' ']))])
+}
+
+fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
+    let choice = |name, label, choices: Vec<(String, String)>| {
+        let all = (String::new(), "all".to_owned());
+        let control = Control::Choice(std::iter::once(all).chain(choices).collect());
+        Field { name, label, value: asked.get(name).to_owned(), control }
+    };
+    let same = |text: &String| (text.clone(), text.clone());
+    let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+    let states =
+        [("up", "up"), ("down", "down"), ("unknown", "not scraped yet"), (DROPPED, "left out by a rule")];
+    let owned = |(value, text): (&str, &str)| (value.to_owned(), text.to_owned());
+    let orders = [("", "down"), ("duration", "slowest"), ("samples", "largest")].map(owned).into();
+    let q = asked.get("q").to_owned();
+    Form {
+        action: None,
+        button: "Filter",
+        fields: vec![
+            Field { name: "q", label: "Address, label, error", value: q, control: Control::Search("") },
+            choice("job", "Job", listing.jobs.iter().map(same).collect()),
+            choice("node", "Node", peers.iter().map(|peer| same(&peer.name)).collect()),
+            choice("pool", "Component", listing.pools.iter().map(same).collect()),
+            choice("health", "State", states.map(owned).into()),
+            Field {
+                name: "sort",
+                label: "First",
+                value: asked.get("sort").to_owned(),
+                control: Control::Choice(orders),
+            },
+        ],
+    }
+}
+
+/// `1 to 100 of 512`, and links to the pages around.
+pub(super) fn pages(at: usize, all: usize, rows: usize, asked: &Asked) -> Line {
+    if all == 0 {
+        return Line::new();
+    }
+    let (from, to) = ((at - 1) * rows + 1, (at * rows).min(all));
+    let mut line =
+        text(format!("{} to {} of {}", number(from as u64), number(to as u64), number(all as u64)));
+    for (page, name, is_there) in [(at - 1, "Previous", at > 1), (at + 1, "Next", to < all && at < MAX_PAGE)]
+    {
+        if is_there {
+            line.extend([Bit::Text(" · ".to_owned()), link(asked.with("page", &page.to_string()), name)]);
+        }
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn causes_that_are_not_listed_are_counted() {
+        let of = |job: usize| (job.to_string(), [("refused".to_owned(), 2)].into());
+        let rows =
+            causes(&Listing { down: 60, causes: (0..30).map(of).collect(), ..Listing::default() }).rows;
+        assert_eq!((rows.len(), &rows[MAX_CAUSES][1]), (MAX_CAUSES + 1, &text("20")));
+    }
+
+    #[test]
+    fn pages_lead_to_their_neighbours() {
+        let asked = Asked::new(&"/targets?job=a".parse().unwrap(), "");
+        let shown = |at| pages(at, 250, 100, &asked).len();
+        assert_eq!((shown(1), shown(2), shown(3), pages(1, 0, 100, &asked).len()), (3, 5, 3, 0));
+    }
+}

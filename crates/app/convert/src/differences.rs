@@ -1,0 +1,353 @@
+//! Detects where a converted job behaves differently than in Prometheus. The output must match Alloy's
+//! converter, so the report gives the line and a remedy instead.
+
+use model::Labels;
+use model::labels::METRIC_NAME;
+use model::relabel::{Action, Config, DEFAULT_REGEX, NameScheme, Rule};
+
+use super::Report;
+use super::yaml::{Node, Section};
+
+const JOB: &str = "job";
+const PARAM: &str = "__param_";
+/// Labels that Prometheus gives a target before its rules, the job's key for each, and its default:
+/// `PopulateDiscoveredLabels` in <https://github.com/prometheus/prometheus/blob/main/scrape/target.go>.
+const PRESET: [(&str, &str, &str); 5] = [
+    (JOB, "job_name", ""),
+    ("__scheme__", "scheme", "http"),
+    ("__metrics_path__", "metrics_path", "/metrics"),
+    ("__scrape_interval__", "scrape_interval", "1m"),
+    ("__scrape_timeout__", "scrape_timeout", "10s"),
+];
+/// The series that Prometheus generates after `metric_relabel_configs`:
+/// <https://prometheus.io/docs/concepts/jobs_instances/>
+const OWN_SERIES: [&str; 5] = [
+    "up",
+    "scrape_duration_seconds",
+    "scrape_samples_scraped",
+    "scrape_samples_post_metric_relabeling",
+    "scrape_series_added",
+];
+/// The limits that Prometheus checks after those rules.
+const LIMITS: [&str; 4] =
+    ["sample_limit", "label_limit", "label_name_length_limit", "label_value_length_limit"];
+
+/// Reports the differences of a job that has already inherited the `global` settings.
+pub fn warn(job: &Section, report: &mut Report) {
+    let name = text(job, "job_name").unwrap_or_default();
+    let mut found = [unset_labels(job), params(job), own_series(job), limits(job), bounds(job)].concat();
+    found.sort_by_key(|(line, _)| *line);
+    for (line, difference) in found {
+        report.note(&format!("line {line}: job {name:?}: {difference}"));
+    }
+}
+
+/// Source lines, each with a description of the difference.
+type Found = Vec<(usize, String)>;
+
+/// Finds target rules that depend on a label that `prometheus.scrape` sets only after them.
+fn unset_labels(job: &Section) -> Found {
+    let (mut found, mut unset) = (Found::new(), presets(job));
+    for (line, rule) in rules(job, "relabel_configs") {
+        if removes(&rule, JOB) {
+            let remedy = "remove it with a labeldrop in metric_relabel_configs";
+            found
+                .push((line, format!("this rule removes job, which is set again after the rules: {remedy}")));
+        }
+        unset.retain(|(label, _)| !sets(rule.config(), label));
+        // One remedy covers all later rules too.
+        for (label, value) in unset.extract_if(.., |(label, _)| reads(&rule, label)) {
+            let difference = format!(
+                "this rule reads {label}, which Prometheus sets before the rules and prometheus.scrape after \
+                 them, so it finds nothing: begin relabel_configs with \
+                 {{source_labels: [{label}], regex: \"\", target_label: {label}, replacement: {value}}} and \
+                 convert again"
+            );
+            found.push((line, difference));
+        }
+    }
+    found
+}
+
+/// Returns the labels that Prometheus would have preset and the targets lack, each with its replacement.
+fn presets(job: &Section) -> Vec<(String, String)> {
+    let value = |key, default: &str| {
+        let value = text(job, key).unwrap_or_else(|| default.to_owned());
+        serde_json::Value::from(value.replace('$', "$$")).to_string()
+    };
+    let settings = PRESET.map(|(label, key, default)| (label.to_owned(), value(key, default)));
+    // The value of a parameter may be a secret.
+    let params = section(job, "params").0.into_iter();
+    let params = params.map(|(name, _)| (format!("{PARAM}{name}"), "ITS_FIRST_VALUE".to_owned()));
+    let groups = static_labels(job);
+    let is_static = !groups.is_empty() && job.0.iter().all(|(key, _)| !key.ends_with("_sd_configs"));
+    let all_have = |label: &str| is_static && groups.iter().all(|labels| labels.has(label));
+    settings.into_iter().chain(params).filter(|(label, _)| !all_have(label)).collect()
+}
+
+fn reads(rule: &Rule, label: &str) -> bool {
+    let config = rule.config();
+    let is_source = config.source_labels.iter().any(|source| source == label);
+    match config.action {
+        Action::LabelMap => {
+            let labels = Labels::from_iter([(label, "x")]);
+            applied(rule, &labels) != Some(labels)
+        }
+        Action::KeepEqual | Action::DropEqual => is_source || config.target_label == label,
+        _ => is_source,
+    }
+}
+
+/// Whether the rule gives every target the label, even one that lacked it.
+fn sets(config: &Config, label: &str) -> bool {
+    let writes = [Action::Replace, Action::HashMod, Action::Lowercase, Action::Uppercase];
+    let is_fallback = config.source_labels == [label] && config.regex.is_empty();
+    let is_always = [DEFAULT_REGEX, ".*"].contains(&&*config.regex)
+        && config.source_labels.iter().all(|source| source != label);
+    writes.contains(&config.action) && config.target_label == label && (is_fallback || is_always)
+}
+
+fn removes(rule: &Rule, label: &str) -> bool {
+    let config = rule.config();
+    match config.action {
+        Action::LabelDrop | Action::LabelKeep => {
+            applied(rule, &Labels::from_iter([(label, "x")])).is_some_and(|left| left.get(label).is_none())
+        }
+        Action::Replace => config.target_label == label && config.replacement.is_empty(),
+        _ => false,
+    }
+}
+
+/// Finds target labels that conflict with the job's `params`. Prometheus 2.42 overwrites them. In later
+/// versions (see [`PRESET`]) and here, the labels win.
+fn params(job: &Section) -> Found {
+    let params = section(job, "params");
+    let labels = static_labels(job).into_iter().flat_map(|labels| labels.0);
+    let both = labels.filter(|(label, _)| label.strip_prefix(PARAM).is_some_and(|name| params.has(name)));
+    let difference = |label| {
+        format!(
+            "the label {label} goes before the job's params, where older versions of Prometheus took the \
+             job's value: remove the one that is not meant"
+        )
+    };
+    both.map(|(label, node)| (node.line, difference(label))).collect()
+}
+
+/// Finds metric rules that affect `up` and the other generated series, by running the rules on them.
+fn own_series(job: &Section) -> Found {
+    let target = target_labels(job);
+    let named = |name| {
+        let mut labels = target.to_builder();
+        labels.set(METRIC_NAME, name);
+        (name, labels.build())
+    };
+    let (mut found, mut series) = (Found::new(), OWN_SERIES.map(named).to_vec());
+    for (line, rule) in rules(job, "metric_relabel_configs") {
+        let mut hit = Vec::new();
+        series.retain_mut(|(name, labels)| {
+            let after = applied(&rule, labels);
+            if after.as_ref() != Some(&*labels) {
+                hit.push(*name);
+            }
+            after.map(|after| *labels = after).is_some()
+        });
+        let hit = match &*hit {
+            [] => continue,
+            all if all.len() == OWN_SERIES.len() => "up and scrape_*".to_owned(),
+            some => some.join(", "),
+        };
+        let (does, remedy) = effect(rule.config());
+        found.push((line, format!("this rule also {does} {hit}, which Prometheus spares: {remedy}")));
+    }
+    found
+}
+
+/// Describes a rule's effect on a matching series, and how to avoid it.
+fn effect(config: &Config) -> (&'static str, &'static str) {
+    const NARROW: &str = "narrow it by __name__ to the metrics that it is meant for";
+    match config.action {
+        Action::Keep if config.source_labels == [METRIC_NAME] => ("drops", "add |up|scrape_.* to its regex"),
+        Action::Keep | Action::KeepEqual => {
+            ("can drop", "unless the targets have what it asks for, keep these by __name__ in the same rule")
+        }
+        Action::Drop | Action::DropEqual => ("drops", NARROW),
+        Action::LabelMap | Action::LabelDrop | Action::LabelKeep => {
+            ("changes the labels of", "adapt the queries and alerts that use them")
+        }
+        _ if config.target_label == METRIC_NAME => ("renames", NARROW),
+        _ => ("changes the labels of", NARROW),
+    }
+}
+
+/// Approximates the labels of a target's series from the configuration.
+fn target_labels(job: &Section) -> Labels {
+    let name = text(job, "job_name").unwrap_or_default();
+    let mut labels = Labels::from_iter([(JOB, &*name), ("instance", "host:80")]).to_builder();
+    let given = static_labels(job).into_iter().flat_map(|labels| labels.0);
+    let given = given.filter_map(|(label, node)| Some((label, node.text()?)));
+    let made = rules(job, "relabel_configs").into_iter().map(|(_, rule)| rule.config().clone());
+    for (label, value) in given.chain(made.map(|config| (config.target_label, config.replacement))) {
+        if !label.is_empty() && !label.starts_with("__") {
+            labels.set(&label, &value);
+        }
+    }
+    labels.build()
+}
+
+/// Finds limits that may have been met only after metric relabeling.
+fn limits(job: &Section) -> Found {
+    let dropping = [Action::Keep, Action::Drop, Action::KeepEqual, Action::DropEqual];
+    let rules = rules(job, "metric_relabel_configs");
+    let drops = rules.iter().any(|(_, rule)| dropping.contains(&rule.config().action));
+    let is_helped = |limit: &&str| if *limit == "sample_limit" { drops } else { !rules.is_empty() };
+    let is_set = |limit: &&str| text(job, limit).is_some_and(|value| value != "0");
+    let difference = |limit| {
+        let text = format!(
+            "{limit} counts before metric_relabel_configs, in Prometheus after them: raise it to what the \
+             targets expose, or their scrapes fail"
+        );
+        Some((job.get(limit)?.line, text))
+    };
+    LIMITS.into_iter().filter(is_set).filter(is_helped).filter_map(difference).collect()
+}
+
+/// Finds rules that match `le` or `quantile` as an integer, which only Prometheus 2 leaves unnormalized:
+/// <https://prometheus.io/docs/prometheus/latest/migration/>
+fn bounds(job: &Section) -> Found {
+    let is_whole = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+    let difference = |(line, rule): (usize, Rule)| {
+        let Config { source_labels, regex, .. } = rule.config();
+        let label = source_labels.iter().find(|label| *label == "le" || *label == "quantile")?;
+        let number = regex.split(['|', '(', ')', ';']).find(is_whole).filter(|_| !regex.contains(".0"))?;
+        Some((line, format!("{label} {number} is {number}.0 here, as in Prometheus 3: write the regex so")))
+    };
+    rules(job, "metric_relabel_configs").into_iter().filter_map(difference).collect()
+}
+
+/// Applies a rule. Returns `None` if it drops the labels.
+fn applied(rule: &Rule, labels: &Labels) -> Option<Labels> {
+    let mut labels = labels.to_builder();
+    rule.apply(&mut labels).then(|| labels.build())
+}
+
+/// Returns the valid rules under a key, with their lines. Conversion reports the invalid ones.
+fn rules(job: &Section, key: &str) -> Vec<(usize, Rule)> {
+    let compiled = |rule: Section| {
+        let default = Config::default();
+        let config = Config {
+            source_labels: items(&rule, "source_labels").into_iter().filter_map(Node::text).collect(),
+            separator: text(&rule, "separator").unwrap_or(default.separator),
+            regex: text(&rule, "regex").unwrap_or(default.regex),
+            modulus: text(&rule, "modulus").map_or(Ok(0), |number| number.parse()).ok()?,
+            target_label: text(&rule, "target_label").unwrap_or_default(),
+            replacement: text(&rule, "replacement").unwrap_or(default.replacement),
+            action: text(&rule, "action")
+                .map_or(Ok(default.action), |name| name.to_lowercase().parse())
+                .ok()?,
+        };
+        Rule::new(config, NameScheme::Utf8).ok()
+    };
+    items(job, key).into_iter().filter_map(|node| Some((node.line, compiled(node.section())?))).collect()
+}
+
+/// Returns the labels of each static target group.
+fn static_labels(job: &Section) -> Vec<Section> {
+    items(job, "static_configs").into_iter().map(|group| section(&group.section(), "labels")).collect()
+}
+
+fn text(of: &Section, key: &str) -> Option<String> {
+    of.get(key)?.clone().text()
+}
+
+fn items(of: &Section, key: &str) -> Vec<Node> {
+    of.get(key).cloned().map(Node::items).unwrap_or_default()
+}
+
+fn section(of: &Section, key: &str) -> Section {
+    of.get(key).cloned().map(Node::section).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::yaml;
+    use super::*;
+
+    /// Returns the warnings for a job `k` with these keys from its second line on.
+    fn warnings(keys: &str) -> Vec<String> {
+        let mut report = Report::new(crate::catalog::test_families());
+        warn(&yaml::read(&format!("job_name: k\n{keys}")).unwrap().section(), &mut report);
+        assert!(!report.has_errors);
+        report.lines
+    }
+
+    fn assert_told(keys: &str, part: Option<&str>) {
+        let told = warnings(keys);
+        assert_eq!(told.len(), usize::from(part.is_some()), "{keys}\n{told:?}");
+        let fits = |line: &String| {
+            line.starts_with("(Warning) line 2: job \"k\": ") && part.is_some_and(|part| line.contains(part))
+        };
+        assert!(told.iter().all(fits), "{keys}\n{told:?}");
+    }
+
+    #[test]
+    fn rules_that_count_on_labels_of_the_job_are_named() {
+        let keep = "{source_labels: [job], regex: k, action: Keep}";
+        let remedy = "{source_labels: [job], regex: \"\", target_label: job, replacement: \"k\"}";
+        for (rules, part) in [
+            (&*format!("{keep}, {keep}"), Some(remedy)),
+            (&*format!("{remedy}, {keep}"), None),
+            (&*format!("{{target_label: job, replacement: j}}, {keep}"), None),
+            (&*format!("{{source_labels: [a], regex: .+, target_label: job}}, {keep}"), Some("reads job")),
+            ("{source_labels: [__scheme__], target_label: s}", Some("replacement: \"https\"")),
+            ("{source_labels: [a], target_label: __metrics_path__, action: keepequal}", Some("\"/metrics\"")),
+            ("{action: labelmap, regex: __param_(.+)}", Some("reads __param_module")),
+            ("{action: labelmap, regex: __meta_(.+)}", None),
+            ("{source_labels: [__param_target], target_label: instance}", None),
+            ("{action: labeldrop, regex: job}", Some("removes job")),
+        ] {
+            let job = format!("relabel_configs: [{rules}]\nscheme: https\nparams: {{module: [secret]}}");
+            assert_told(&job, part);
+            assert!(!warnings(&job).concat().contains("secret"));
+        }
+        assert_told(&format!("relabel_configs: [{keep}]\nstatic_configs: [{{labels: {{job: k}}}}]"), None);
+    }
+
+    #[test]
+    fn rules_for_metrics_that_hit_up_are_named() {
+        for (rule, part) in [
+            ("source_labels: [__name__], regex: a, action: keep", Some("drops up and scrape_*")),
+            ("source_labels: [__name__], regex: 'a|up|scrape_.*', action: keep", None),
+            ("source_labels: [__name__], regex: '.*_seconds', action: drop", Some("drops scrape_duration")),
+            ("source_labels: [__name__], regex: 'go_.*', action: drop", None),
+            ("source_labels: [__name__], target_label: __name__, replacement: p_$1", Some("renames up")),
+            ("target_label: team, replacement: t", Some("changes the labels of up")),
+            ("action: labeldrop, regex: rack", Some("changes the labels of up")),
+            ("action: labeldrop, regex: id", None),
+            ("source_labels: [__name__, le], regex: 'a;(0.5|10)', action: drop", Some("le 10 is 10.0")),
+            ("source_labels: [le], regex: '0.5|10.0', action: drop", None),
+            ("source_labels: [rack], regex: a, action: keep", None),
+        ] {
+            let job =
+                format!("metric_relabel_configs: [{{{rule}}}]\nstatic_configs: [{{labels: {{rack: a}}}}]");
+            assert_told(&job, part);
+        }
+    }
+
+    #[test]
+    fn limits_before_rules_and_labels_against_params_are_named() {
+        let drops = "metric_relabel_configs: [{source_labels: [a], regex: b, action: drop}]";
+        let trims = "metric_relabel_configs: [{regex: b, action: labeldrop}]";
+        let labelled = "static_configs: [{labels: {__param_module: a}}]";
+        for (first, second, part) in [
+            ("sample_limit: 5", drops, Some("sample_limit counts before")),
+            ("sample_limit: 0", drops, None),
+            ("sample_limit: 5", trims, None),
+            ("label_limit: 5", trims, Some("label_limit counts before")),
+            ("label_limit: 5", "", None),
+            (labelled, "params: {module: [b]}", Some("__param_module goes before")),
+            (labelled, "params: {other: [b]}", None),
+        ] {
+            assert_told(&format!("{first}\n{second}"), part);
+        }
+    }
+}

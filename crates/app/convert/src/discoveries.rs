@@ -1,0 +1,103 @@
+//! Converts a job's `*_sd_configs` and `static_configs`, which Prometheus and Promtail share.
+
+use syntax::quoted;
+
+use super::Report;
+use super::block::{self, Body};
+use super::expression::{expression, numbered, object};
+use super::prometheus::DIALECT;
+use super::yaml::{Section, Value};
+
+/// Writes a job's discovery components in name order, and returns the expressions for their targets.
+pub fn discoveries(
+    job: &mut Section,
+    label: &str,
+    out: &mut Vec<String>,
+    report: &mut Report,
+) -> Vec<String> {
+    let kinds = job.0.iter().filter_map(|(key, _)| key.strip_suffix("_sd_configs"));
+    let mut kinds: Vec<String> = kinds.map(ToOwned::to_owned).collect();
+    kinds.sort();
+    let mut targets = Vec::new();
+    for kind in kinds {
+        let (key, name) = (format!("{kind}_sd_configs"), format!("discovery.{kind}"));
+        for (at, node) in job.take_list(&key).into_iter().enumerate() {
+            let Some(schema) = report.catalog.schema(&name) else {
+                report.unsupported(&format!("{kind} service discovery"), node.line);
+                continue;
+            };
+            if kind == "nomad" {
+                let label = numbered(label, at);
+                report.error(format!(
+                    "line {}: nomad service discovery is left out, as by Alloy: add `{name} \"{label}\" {{ }}` with these \
+                     settings, and `{name}.{label}.targets` to the job's targets",
+                    node.line
+                ));
+                continue;
+            }
+            let mut body = Body::at(node.line);
+            let (label, mut config) = (numbered(label, at), report.section(&key, node));
+            match &*kind {
+                "azure" => azure(&mut config, report),
+                "consul" => consul(&mut config),
+                "consulagent" => report.without_effect(&key, &mut config, &["node_meta", "allow_stale"]),
+                "digitalocean" => digitalocean(&mut config, report),
+                _ => {}
+            }
+            body.fill(schema, config, &DIALECT, &key, report);
+            out.extend(block::component(&name, &label, &body, report));
+            targets.push(format!("{name}.{label}.targets"));
+        }
+    }
+    targets
+}
+
+/// Converts the authentication method to its own block.
+fn azure(config: &mut Section, report: &mut Report) {
+    const LOGIN: [&str; 3] = ["client_id", "tenant_id", "client_secret"];
+    let method = config.get("authentication_method").and_then(|node| node.clone().text());
+    let (block, keys) = match method.as_deref() {
+        None | Some("OAuth") => ("oauth", &LOGIN[..]),
+        Some("ManagedIdentity") => ("managed_identity", &LOGIN[..1]),
+        Some("SDK") => ("sdk_auth", &LOGIN[1..2]),
+        Some("WorkloadIdentity") => ("workload_identity", &LOGIN[..0]),
+        Some(_) => return,
+    };
+    drop(config.take("authentication_method"));
+    let login = config.take_all(keys);
+    config.put(block, Value::Map(login));
+    report.without_effect("azure_sd_configs", config, &LOGIN);
+}
+
+/// Prometheus derives `basic_auth` from the user name and password, and Alloy's converter writes both.
+fn consul(config: &mut Section) {
+    let login = config.clone().take_all(&["username", "password"]);
+    if !login.0.is_empty() && !config.has("basic_auth") {
+        config.put("basic_auth", Value::Map(login));
+    }
+}
+
+/// Reports unsupported authentication: the API accepts only tokens.
+fn digitalocean(config: &mut Section, report: &mut Report) {
+    report.rest("digitalocean_sd_configs", config.take_all(&["basic_auth", "oauth2"]));
+}
+
+/// Converts static targets. A group without targets gets the address `instead`, if it is given.
+pub fn static_targets(job: &mut Section, instead: Option<&str>, report: &mut Report) -> Vec<String> {
+    let mut targets = Vec::new();
+    for group in job.take_list("static_configs") {
+        let mut group = report.section("static_configs", group);
+        let labels = group.take("labels").map(|node| report.section("static_configs labels", node));
+        let labels = labels.unwrap_or_default().0;
+        let mut addresses: Vec<String> =
+            group.take_list("targets").iter().map(|node| expression(node, "string")).collect();
+        addresses.extend(instead.filter(|_| addresses.is_empty()).map(quoted));
+        for address in addresses {
+            let own = ("__address__".to_owned(), address);
+            let labels = labels.iter().map(|(name, node)| (name.clone(), expression(node, "string")));
+            targets.push(object(std::iter::once(own).chain(labels)));
+        }
+        report.rest("static_configs", group);
+    }
+    targets
+}

@@ -1,0 +1,202 @@
+//! Converts other programs' configurations to one that this collector and Alloy can load. Unsupported
+//! settings are reported with their line.
+
+mod agent;
+mod block;
+mod catalog;
+mod differences;
+mod discoveries;
+mod expression;
+mod extra;
+mod opentelemetry;
+mod prometheus;
+mod promtail;
+mod spelling;
+mod stages;
+#[cfg(test)]
+mod tests;
+mod variables;
+mod yaml;
+
+use catalog::Catalog;
+pub use catalog::Families;
+use clap::ValueEnum;
+use extra::Extra;
+use yaml::{Node, Section, Value};
+
+/// The format of a source file.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Prometheus, or another program that reads `prometheus.yml`
+    Prometheus,
+    /// Promtail
+    Promtail,
+    /// The OpenTelemetry Collector
+    Otelcol,
+    /// Grafana Agent in static mode
+    Static,
+}
+
+impl Format {
+    fn of(node: &Node) -> Self {
+        let Value::Map(section) = &node.value else { return Self::Prometheus };
+        if section.has("service") || section.has("receivers") {
+            Self::Otelcol
+        } else if ["clients", "client", "positions"].iter().any(|key| section.has(key)) {
+            Self::Promtail
+        } else if ["metrics", "logs", "traces", "integrations"].iter().any(|key| section.has(key)) {
+            Self::Static
+        } else {
+            Self::Prometheus
+        }
+    }
+
+    /// The key path to the Prometheus jobs, where `*` matches any key. Integrations are excluded, because
+    /// they are local to each node.
+    const fn way_to_jobs(self) -> &'static [&'static str] {
+        match self {
+            Self::Prometheus => &["scrape_configs"],
+            Self::Otelcol => &["receivers", "*", "config", "scrape_configs"],
+            Self::Static => &["metrics", "configs", "scrape_configs"],
+            Self::Promtail => &[],
+        }
+    }
+
+    fn convert(self, config: Section, extra: Extra, report: &mut Report) -> String {
+        let blocks = match self {
+            Self::Prometheus => prometheus::convert(config, report),
+            Self::Promtail => promtail::convert(config, extra, report),
+            Self::Otelcol => opentelemetry::convert(config, report),
+            Self::Static => agent::convert(config, extra, report),
+        };
+        let blocks = blocks.join("\n");
+        let text = syntax::format("", &blocks).unwrap_or(blocks);
+        if !report.has_errors {
+            check(&text, report);
+        }
+        text
+    }
+}
+
+/// Converts a file.
+///
+/// # Errors
+/// The text is not a YAML mapping.
+pub fn convert(
+    text: &str,
+    format: Option<Format>,
+    flags: &str,
+    clustering: bool,
+    report: &mut Report,
+) -> Result<String, String> {
+    let extra = Extra::read(flags, report);
+    let expanded = || variables::expanded(text, |name| std::env::var(name).ok());
+    let format = match format {
+        Some(format) => format,
+        None => Format::of(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
+    };
+    let mut node =
+        if format == Format::Static && extra.expands { yaml::read(&expanded()) } else { yaml::read(text) }?;
+    let way = format.way_to_jobs();
+    if clustering && (way.is_empty() || prometheus::share(&mut node, way) == 0) {
+        report.note("--clustering has no effect: the file has no job that scrapes metrics");
+    }
+    match node.value {
+        Value::Map(config) => Ok(format.convert(config, extra, report)),
+        _ => {
+            Err("it has no keys and values; a configuration in Alloy's syntax needs no conversion".to_owned())
+        }
+    }
+}
+
+/// Validates the result, which may have colliding labels or cyclic pipelines.
+fn check(text: &str, report: &mut Report) {
+    let source = runtime::Source::text("result", text);
+    let found = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
+    if found.diagnostics.has_errors() {
+        report.error(format!("the result can't be loaded: {}", found.diagnostics));
+    }
+}
+
+/// The errors and warnings of a conversion.
+pub struct Report {
+    /// The components that the result is checked against.
+    catalog: Catalog,
+    lines: Vec<String>,
+    has_errors: bool,
+}
+
+impl Report {
+    /// Creates an empty report for a conversion to the components of `families`.
+    pub const fn new(families: Families) -> Self {
+        Self { catalog: Catalog(families), lines: Vec::new(), has_errors: false }
+    }
+
+    /// Returns the errors and warnings in the order in which they were found.
+    pub fn lines(&self) -> &[String] {
+        &self.lines
+    }
+
+    /// Returns whether the result behaves differently than the source.
+    pub const fn has_errors(&self) -> bool {
+        self.has_errors
+    }
+
+    /// Reports a setting that has no equivalent.
+    fn unsupported(&mut self, what: &str, line: usize) {
+        self.error(format!("line {line}: {what} can't be converted"));
+    }
+
+    /// Reports the unconsumed keys of a section.
+    fn rest(&mut self, place: &str, rest: Section) {
+        for (key, node) in rest.0.into_iter().filter(|(_, node)| !node.is_null()) {
+            self.unsupported(format!("{place} {key}").trim_start(), node.line);
+        }
+    }
+
+    /// Removes keys that do not affect the data, with a warning.
+    fn without_effect(&mut self, place: &str, section: &mut Section, keys: &[&str]) {
+        for (key, node) in section.take_all(keys).0 {
+            self.warning(&format!("{place} {key}"), node.line, "it would have no effect");
+        }
+    }
+
+    /// Returns a node as a section, and reports an error if it is not a mapping.
+    fn section(&mut self, place: &str, node: Node) -> Section {
+        if !matches!(node.value, Value::Map(_)) && !node.is_null() {
+            self.error(format!(
+                "line {}: {place} can't be converted: it has to have keys and values",
+                node.line
+            ));
+        }
+        node.section()
+    }
+
+    /// Reports an error: the result does not behave like the source.
+    fn error(&mut self, text: String) {
+        self.has_errors = true;
+        self.add(format!("(Error) {text}"));
+    }
+
+    /// Warns about an omitted setting, and names the alternative.
+    fn warning(&mut self, what: &str, line: usize, instead: &str) {
+        self.note(&format!("line {line}: {what} is left out: {instead}"));
+    }
+
+    /// Suggests a manual addition where the output, which matches Alloy's, behaves differently than the
+    /// source.
+    fn advise(&mut self, line: usize, difference: &str, place: &str, addition: &str) {
+        self.note(&format!("line {line}: {difference}: to keep it as it was, give {place} `{addition}`"));
+    }
+
+    /// Warns about a minor difference.
+    fn note(&mut self, text: &str) {
+        self.add(format!("(Warning) {text}"));
+    }
+
+    fn add(&mut self, line: String) {
+        if !self.lines.contains(&line) {
+            self.lines.push(line);
+        }
+    }
+}

@@ -1,0 +1,399 @@
+//! Converts OpenTelemetry Collector configurations. Pipelines become references between components. Order and
+//! labels match Alloy's converter.
+
+mod settings;
+
+use std::collections::{BTreeMap, HashSet};
+
+use super::Report;
+use super::block::{self, Body, Dialect};
+use super::catalog::Catalog;
+use super::expression::{expression, list};
+use super::prometheus;
+use super::variables::with_variables;
+use super::yaml::{Node, Section, Value};
+
+const DIALECT: Dialect = Dialect {
+    names: &[("policies", "policy"), ("pass_through", "passthrough"), ("libraries", "library")],
+    inner: &["client"],
+};
+
+/// The kinds of components: their section in the source, and their family here.
+const RECEIVER: Kind = Kind { section: "receivers", family: "otelcol.receiver" };
+const PROCESSOR: Kind = Kind { section: "processors", family: "otelcol.processor" };
+const EXPORTER: Kind = Kind { section: "exporters", family: "otelcol.exporter" };
+const CONNECTOR: Kind = Kind { section: "connectors", family: "otelcol.connector" };
+
+#[derive(Clone, Copy)]
+struct Kind {
+    section: &'static str,
+    family: &'static str,
+}
+
+/// Extensions that are components here.
+const EXTENSIONS: [(&str, &str); 6] = [
+    ("basicauth", "otelcol.auth.basic"),
+    ("bearertokenauth", "otelcol.auth.bearer"),
+    ("file_storage", "otelcol.storage.file"),
+    ("headers_setter", "otelcol.auth.headers"),
+    ("oauth2client", "otelcol.auth.oauth2"),
+    ("sigv4auth", "otelcol.auth.sigv4"),
+];
+
+/// Extensions that serve pages about the process, or tune Go's memory.
+const OF_THE_PROCESS: [&str; 4] = ["health_check", "memory_ballast", "pprof", "zpages"];
+
+/// The signals in the order of the block `output`.
+const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
+
+/// Converts a whole configuration.
+pub fn convert(mut config: Section, report: &mut Report) -> Vec<String> {
+    config.0.iter_mut().for_each(|(_, node)| with_variables(node, false));
+    instance(config, "", report)
+}
+
+/// Converts one of several configurations, whose labels begin with `prefix`.
+pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<String> {
+    let mut service = config.take_section("service");
+    let extensions = service.take_list("extensions").into_iter().filter_map(Node::text).collect();
+    let mut converter = Converter {
+        catalog: report.catalog,
+        prefix: prefix.to_owned(),
+        groups: groups(service.take_section("pipelines"), report),
+        connectors: config.take_section("connectors").0.into_iter().collect(),
+        extensions,
+        config,
+        blocks: Vec::from_iter(logging(service.take_section("telemetry"), report)),
+    };
+    report.rest("service", service);
+    converter.extensions(report);
+    converter.pipelines(report);
+    converter.unused(report);
+    report.rest("", converter.config);
+    converter.blocks
+}
+
+fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
+    let mut logs = telemetry.take_section("logs");
+    let block = block::logging(logs.take("level"), logs.take("encoding"));
+    for (place, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
+        for (key, node) in rest.0 {
+            report.warning(
+                &format!("{place} {key}"),
+                node.line,
+                "see the blocks logging and tracing, and /metrics",
+            );
+        }
+    }
+    block
+}
+
+/// The pipelines of one name, by signal.
+type Group = BTreeMap<&'static str, Pipeline>;
+
+#[derive(Default)]
+struct Pipeline {
+    receivers: Vec<String>,
+    processors: Vec<String>,
+    exporters: Vec<String>,
+}
+
+fn groups(pipelines: Section, report: &mut Report) -> BTreeMap<String, Group> {
+    let mut groups = BTreeMap::<String, Group>::new();
+    for (key, node) in pipelines.0 {
+        let (signal, name) = key.split_once('/').unwrap_or((&key, ""));
+        let Some(signal) = SIGNALS.into_iter().find(|known| *known == signal) else {
+            report.unsupported(&format!("pipeline {key}"), node.line);
+            continue;
+        };
+        let mut section = node.section();
+        let mut ids = |key| section.take_list(key).into_iter().filter_map(Node::text).collect();
+        let pipeline = Pipeline {
+            receivers: ids("receivers"),
+            processors: ids("processors"),
+            exporters: ids("exporters"),
+        };
+        report.rest(&format!("pipeline {key}"), section);
+        groups.entry(name.to_owned()).or_default().insert(signal, pipeline);
+    }
+    groups
+}
+
+struct Converter {
+    catalog: Catalog,
+    prefix: String,
+    config: Section,
+    groups: BTreeMap<String, Group>,
+    connectors: BTreeMap<String, Node>,
+    extensions: Vec<String>,
+    blocks: Vec<String>,
+}
+
+impl Converter {
+    fn extensions(&mut self, report: &mut Report) {
+        let mut all = self.config.take_section("extensions");
+        for id in self.extensions.clone() {
+            let line = all.0.iter().find(|(key, _)| *key == id).map_or(0, |(_, node)| node.line);
+            let mut config = all.take_section(&id);
+            match extension(&id) {
+                Some(component) => {
+                    let label = self.label("", &id);
+                    self.token_file(&label, &mut config, report);
+                    self.write(component, &label, config, Body::default(), report);
+                }
+                None if OF_THE_PROCESS.contains(&type_of(&id)) => {
+                    report.warning(
+                        &format!("extension {id}"),
+                        line,
+                        "the collector has pages of its own below /-/",
+                    );
+                }
+                None => report.unsupported(&format!("extension {id}"), line),
+            }
+        }
+        for (id, node) in all.0 {
+            report.warning(&format!("extension {id}"), node.line, "the service does not use it");
+        }
+    }
+
+    /// Converts a token file to a `local.file` component.
+    fn token_file(&mut self, label: &str, config: &mut Section, report: &mut Report) {
+        let Some(file) = config.take("filename") else { return };
+        let mut body = Body::default();
+        body.set("filename", expression(&file, "string")).set("is_secret", "true");
+        self.blocks.extend(block::component("local.file", label, &body, report));
+        drop(config.take("token")); // the file takes precedence
+        config.put("token", Value::Expression(format!("local.file.{label}.content")));
+    }
+
+    /// Warns about components that no pipeline uses.
+    fn unused(&mut self, report: &mut Report) {
+        let pipelines = || self.groups.values().flat_map(Group::values);
+        let mut sections = self.config.take_all(&[RECEIVER.section, PROCESSOR.section, EXPORTER.section]);
+        sections.put(CONNECTOR.section, Value::Map(Section(self.connectors.clone().into_iter().collect())));
+        for (section, all) in sections.0 {
+            for (id, node) in all.section().0 {
+                let uses = |pipeline: &Pipeline| match &*section {
+                    "receivers" => pipeline.receivers.contains(&id),
+                    "processors" => pipeline.processors.contains(&id),
+                    _ => pipeline.exporters.contains(&id),
+                };
+                if !pipelines().any(uses) {
+                    report.warning(&format!("{section} {id}"), node.line, "no pipeline uses it");
+                }
+            }
+        }
+    }
+
+    /// Returns the group that defines a connector. It is written once, however many pipelines send to it.
+    fn home(&self, connector: &str) -> Option<&str> {
+        let sends = |pipeline: &Pipeline| pipeline.exporters.iter().any(|id| id == connector);
+        self.groups.iter().find(|(_, group)| group.values().any(sends)).map(|(name, _)| &**name)
+    }
+
+    /// The label of a component in the pipelines of a group.
+    fn label(&self, group: &str, id: &str) -> String {
+        let name = id.split_once('/').map_or("", |(_, name)| name);
+        let own = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
+            _ if group.is_empty() && name.is_empty() => "default".to_owned(),
+            [group, name] => format!("{group}_{name}"),
+        };
+        prometheus::label_in(&self.prefix, &own)
+    }
+
+    fn pipelines(&mut self, report: &mut Report) {
+        let mut known_receivers = HashSet::new();
+        let names: Vec<String> = self.groups.keys().cloned().collect();
+        for name in names {
+            let receivers = self.used(&name, |pipeline| &pipeline.receivers);
+            for id in receivers.into_iter().filter(|id| known_receivers.insert(id.clone())) {
+                self.component(RECEIVER, &name, &id, report);
+            }
+            for id in self.used(&name, |pipeline| &pipeline.processors) {
+                self.component(PROCESSOR, &name, &id, report);
+            }
+            for id in self.used(&name, |pipeline| &pipeline.exporters) {
+                self.component(EXPORTER, &name, &id, report);
+            }
+            for id in self.connectors.keys().cloned().collect::<Vec<_>>() {
+                if self.home(&id) == Some(&name) {
+                    self.component(CONNECTOR, &name, &id, report);
+                }
+            }
+        }
+    }
+
+    /// Returns the distinct IDs that a group's pipelines use, excluding connectors.
+    fn used(&self, group: &str, part: impl Fn(&Pipeline) -> &Vec<String>) -> Vec<String> {
+        let mut ids = Vec::new();
+        for signal in SIGNALS {
+            let Some(pipeline) = self.groups[group].get(signal) else { continue };
+            for id in part(pipeline) {
+                if !ids.contains(id) && !self.connectors.contains_key(id) {
+                    ids.push(id.clone());
+                }
+            }
+        }
+        ids
+    }
+
+    fn component(&mut self, kind: Kind, group: &str, id: &str, report: &mut Report) {
+        let node = match kind.section {
+            "connectors" => self.connectors.get(id).cloned(),
+            section => {
+                let all = self.config.0.iter().find(|(key, _)| key == section);
+                let all = all.map(|(_, node)| node.clone().section()).unwrap_or_default();
+                all.0.into_iter().find(|(key, _)| key == id).map(|(_, node)| node)
+            }
+        };
+        let Some(node) = node else {
+            return report.error(format!("{} {id} is used in a pipeline and not there", kind.section));
+        };
+        let label = self.label(group, id);
+        let Some(name) = component_of(self.catalog, kind, id) else {
+            return report.unsupported(&format!("{} {id}", kind.section), node.line);
+        };
+        let mut body = Body::default();
+        if kind.section != "exporters" {
+            body.add("output", self.output(kind, group, id));
+        }
+        match type_of(id) {
+            "prometheus" if kind.section == "receivers" => {
+                let receiver = format!("[{name}.{label}.receiver]");
+                self.write(&name, &label, Section::default(), body, report);
+                let mut config = node.section();
+                self.blocks.extend(prometheus::jobs(config.take_section("config"), "", &receiver, report));
+                report.rest(&format!("receivers {id}"), config);
+            }
+            "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
+            _ => self.write(&name, &label, node.section(), body, report),
+        }
+    }
+
+    /// Where a component sends each signal: to the next processor of the pipeline, or to all exporters. A
+    /// receiver or a connector may be in the pipelines of several groups.
+    fn output(&self, kind: Kind, group: &str, id: &str) -> Body {
+        let mut body = Body::default();
+        // `tail_sampling` supports only traces.
+        for signal in
+            SIGNALS.into_iter().filter(|signal| type_of(id) != "tail_sampling" || *signal == "traces")
+        {
+            let mut next = Vec::new();
+            for (name, pipelines) in &self.groups {
+                let Some(pipeline) = pipelines.get(signal) else { continue };
+                let is_here = name == group || kind.section != "processors";
+                let part =
+                    if kind.section == "processors" { &pipeline.processors } else { &pipeline.receivers };
+                let Some(at) = part.iter().position(|known| known == id).filter(|_| is_here) else {
+                    continue;
+                };
+                let after = if kind.section == "processors" { at + 1 } else { 0 };
+                next.extend(match pipeline.processors.get(after) {
+                    Some(processor) => vec![self.input(PROCESSOR, name, processor)],
+                    None => pipeline.exporters.iter().map(|id| self.input(EXPORTER, name, id)).collect(),
+                });
+            }
+            let next: Vec<String> = next.into_iter().flatten().collect();
+            if !next.is_empty() {
+                body.set(signal, list(next));
+            }
+        }
+        body
+    }
+
+    /// Returns the expression for a component's input, or `None` if the component is not implemented.
+    fn input(&self, kind: Kind, group: &str, id: &str) -> Option<String> {
+        let is_connector = kind.section == "exporters" && self.connectors.contains_key(id);
+        let (kind, group) = if is_connector { (CONNECTOR, self.home(id)?) } else { (kind, group) };
+        Some(format!("{}.{}.input", component_of(self.catalog, kind, id)?, self.label(group, id)))
+    }
+
+    fn write(&mut self, name: &str, label: &str, mut config: Section, mut body: Body, report: &mut Report) {
+        let Some(schema) = report.catalog.schema(name) else { return };
+        // Some components have their protocol blocks at the top level.
+        if schema.field("protocols").is_none() {
+            config.lift("protocols");
+        }
+        settings::adapt(name, &mut config);
+        self.refer_to_extensions(&mut config);
+        body.fill(schema, config, &DIALECT, name, report);
+        self.blocks.extend(block::component(name, label, &body, report));
+    }
+
+    /// `auth: { authenticator: basicauth }` and `storage: file_storage` become references.
+    fn refer_to_extensions(&self, config: &mut Section) {
+        for (key, node) in &mut config.0 {
+            let id = match &node.value {
+                Value::Map(inner) if key == "auth" => inner.clone().take_text("authenticator"),
+                Value::Scalar(id, _) if key == "storage" => Some(id.clone()),
+                _ => None,
+            };
+            let component =
+                id.as_ref().filter(|id| self.extensions.contains(id)).and_then(|id| extension(id));
+            match (component, id, &mut node.value) {
+                (Some(component), Some(id), value) => {
+                    *value = Value::Expression(format!("{component}.{}.handler", self.label("", &id)));
+                }
+                (_, _, Value::Map(inner)) => self.refer_to_extensions(inner),
+                _ => {}
+            }
+        }
+    }
+
+    /// Converts the exporter to two components: one that translates and one that sends.
+    fn remote_write(&mut self, name: &str, label: &str, mut config: Section, report: &mut Report) {
+        let mut body = Body::default();
+        body.set("forward_to", format!("[prometheus.remote_write.{label}.receiver]"));
+        let mut own = Section::default();
+        let mut conversion = config.take_section("resource_to_telemetry_conversion");
+        own.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
+        report.rest("prometheusremotewrite resource_to_telemetry_conversion", conversion);
+        own.0.extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
+        self.write(name, label, own, body, report);
+        let mut body = Body::default();
+        let labels = config.take("external_labels");
+        if let Some(labels) = labels {
+            body.set("external_labels", expression(&labels, "map(string)"));
+        }
+        let mut endpoint = Section::default();
+        for (from, to) in [
+            ("endpoint", "url"),
+            ("headers", "headers"),
+            ("timeout", "remote_timeout"),
+            ("tls", "tls_config"),
+        ] {
+            endpoint.0.extend(config.take(from).map(|node| (to.to_owned(), node)));
+        }
+        report.rest("prometheusremotewrite", config);
+        let mut outer = Section::default();
+        outer.put("endpoint", Value::Map(endpoint));
+        self.write("prometheus.remote_write", label, outer, body, report);
+    }
+}
+
+fn type_of(id: &str) -> &str {
+    id.split('/').next().unwrap_or(id)
+}
+
+fn extension(id: &str) -> Option<&'static str> {
+    EXTENSIONS.iter().find(|(kind, _)| *kind == type_of(id)).map(|(_, component)| *component)
+}
+
+/// The component of an ID, if there is one.
+fn component_of(catalog: Catalog, kind: Kind, id: &str) -> Option<String> {
+    let name = match type_of(id) {
+        "prometheusremotewrite" => "prometheus",
+        // The source exporter is not equivalent to the forwarding component of the same name.
+        "prometheus" | "loki" if kind.section == "exporters" => return None,
+        "otlp_http" => "otlphttp",
+        "otlp_grpc" => "otlp",
+        "logging" => "debug",
+        "service_graph" => "servicegraph",
+        "k8s_attributes" => "k8sattributes",
+        "span_metrics" => "spanmetrics",
+        "load_balancing" => "loadbalancing",
+        "resource_detection" => "resourcedetection",
+        other => other,
+    };
+    Some(format!("{}.{name}", kind.family)).filter(|name| catalog.schema(name).is_some())
+}

@@ -1,0 +1,390 @@
+//! Converts Promtail configurations. Each job becomes sources, with `discovery.relabel` and `loki.process` as
+//! needed, and each client becomes a `loki.write`. Order and labels match Alloy's converter.
+
+use std::collections::HashSet;
+
+use syntax::quoted;
+
+use super::Report;
+use super::block::{self, Body, Dialect};
+use super::discoveries::{discoveries, static_targets};
+use super::expression::{distinct, expression, joined, label_of, list, numbered, size as size_of};
+use super::extra::Extra;
+use super::prometheus::{label_in, relabelling};
+use super::stages;
+use super::variables::{first_variable, with_variables};
+use super::yaml::{Node, Section, Value};
+
+/// The Promtail keys that have a different argument name.
+const DIALECT: Dialect = Dialect {
+    names: &[
+        ("batchwait", "batch_wait"),
+        ("timeout", "remote_timeout"),
+        ("min_period", "min_backoff_period"),
+        ("max_period", "max_backoff_period"),
+        ("max_retries", "max_backoff_retries"),
+        ("json", "format_as_json"),
+        ("listen_address", "address"),
+        ("listen_protocol", "protocol"),
+        ("structured_data", "label_structured_data"),
+        ("listen_conn_limit", "conn_limit"),
+        ("server_max_connection_age", "max_connection_age"),
+        ("server_max_connection_age_grace", "max_connection_age_grace"),
+        ("server_max_connection_idle", "max_connection_idle"),
+        ("max_send_msg_size", "max_send_message_size"),
+        ("tls_config", "tls"),
+        ("ca", "ca_pem"),
+        ("cert", "cert_pem"),
+        ("key", "key_pem"),
+    ],
+    inner: &[],
+};
+
+/// Promtail's default positions file.
+const POSITIONS: &str = "/var/log/positions.yaml";
+
+/// A field selector for the local node, since pod logs are read from its files.
+const OWN_NODE: &str = "\"spec.nodeName=\" + coalesce(sys.env(\"HOSTNAME\"), constants.hostname)";
+
+/// The sources that need no targets: the section, the component, and the nested block for the section's
+/// settings, if any.
+const SOURCES: [(&str, &str, Option<&str>); 5] = [
+    ("journal", "loki.source.journal", None),
+    ("loki_push_api", "loki.source.api", None),
+    ("syslog", "loki.source.syslog", Some("listener")),
+    ("windows_events", "loki.source.windowsevent", None),
+    ("gelf", "loki.source.gelf", None),
+];
+
+/// What all jobs share.
+struct Global {
+    prefix: String,
+    writers: String,
+    /// An expression.
+    positions: String,
+    sync_period: Option<Node>,
+    file_watch: Option<Node>,
+    limits: Vec<(String, Body)>,
+}
+
+/// Converts a whole configuration.
+pub fn convert(config: Section, extra: Extra, report: &mut Report) -> Vec<String> {
+    instance(config, "", extra.expands, report)
+}
+
+/// Converts one of several configurations, whose labels begin with `prefix`.
+pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut Report) -> Vec<String> {
+    let writer = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
+    let mut jobs = config.take_list("scrape_configs");
+    variables(&mut config, &mut jobs, expands, report);
+    let mut clients = config.take_list("clients");
+    // Promtail's `/config` page includes a client without a URL.
+    clients.extend(
+        config.take("client").filter(|node| node.clone().section().take_text("url").as_deref() != Some("")),
+    );
+    if clients.is_empty() {
+        report.note("nothing is sent anywhere: the file has no clients");
+    }
+    let mut limits = config.take_section("limits_config");
+    let streams = limits.take_text("max_streams").filter(|streams| streams != "0");
+    let [mut positions, mut targets, mut shared] =
+        ["positions", "target_config", "global"].map(|key| config.take_section(key));
+    report.without_effect("positions", &mut positions, &["sync_period", "ignore_invalid_yaml"]);
+    let global = Global {
+        prefix: prefix.to_owned(),
+        writers: list((0..clients.len()).map(|at| format!("loki.write.{}.receiver", numbered(&writer, at)))),
+        positions: positions.take("filename").map_or(quoted(POSITIONS), |node| expression(&node, "string")),
+        sync_period: targets.take("sync_period"),
+        file_watch: shared.take("file_watch_config"),
+        limits: stages::of_limits(&mut limits, report),
+    };
+    let (mut blocks, mut labels) = (Vec::new(), HashSet::new());
+    for job in jobs {
+        Job::new(report.section("scrape_configs", job), &global, &mut labels).convert(&mut blocks, report);
+    }
+    for (at, client) in clients.into_iter().enumerate() {
+        let client = report.section("clients", client);
+        blocks.extend(write(client, &numbered(&writer, at), streams.as_deref(), report));
+    }
+    if config.take_section("tracing").take("enabled").and_then(|node| node.truth()) == Some(true) {
+        report.note("tracing is left out: see the block tracing");
+    }
+    if let Some(node) = config.take("server") {
+        report.warning("server", node.line, "the collector's listener has the flags --server.http.*");
+    }
+    targets.0.retain(|(key, node)| key != "stdin" || node.truth() != Some(false));
+    let rests =
+        [("positions", positions), ("target_config", targets), ("global", shared), ("limits_config", limits)];
+    rests.into_iter().chain([("", config)]).for_each(|(place, rest)| report.rest(place, rest));
+    blocks
+}
+
+/// Converts variables to expressions: everywhere if expansion was enabled, otherwise only where `${A}` is
+/// unambiguous.
+fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mut Report) {
+    let mut all = vec![config];
+    all.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
+        Value::Map(job) => Some(job),
+        _ => None,
+    }));
+    for (key, node) in all.into_iter().flat_map(|section| &mut section.0) {
+        if ["job_name", "limits_config"].contains(&&**key) {
+            continue; // needed during conversion
+        }
+        if expands || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
+            with_variables(node, false);
+        } else if let Some((name, line)) = first_variable(node) {
+            report.note(&format!(
+                "line {line}: ${{{name}}} stays text; if it is a variable, add --extra-args=-config.expand-env"
+            ));
+        }
+    }
+}
+
+/// `http_listen_port` is `listen_port` in the block `http`.
+fn server_blocks(config: &mut Section) {
+    let mut blocks = [("http", Section::default()), ("grpc", Section::default())];
+    for (key, node) in config.take_section("server").0 {
+        match blocks
+            .iter_mut()
+            .find_map(|(name, block)| Some((key.strip_prefix(*name)?.strip_prefix('_')?, block)))
+        {
+            Some((argument, block)) => block.insert(argument, Some(node)),
+            None => config.insert(&key, Some(node)),
+        }
+    }
+    blocks.into_iter().for_each(|(name, block)| config.put(name, Value::Map(block)));
+}
+
+fn write(mut client: Section, label: &str, streams: Option<&str>, report: &mut Report) -> Option<String> {
+    let labels = client.take("external_labels");
+    client.lift("backoff_config");
+    report.without_effect("clients", &mut client, &["stream_lag_labels"]);
+    if let Some(node) = client.take("batchsize") {
+        let size = node.clone().text().map(|size| Value::Expression(size_of(&size)));
+        client.put("batch_size", size.unwrap_or(node.value));
+    }
+    if client.take("drop_rate_limited_batches").and_then(|node| node.truth()) == Some(true) {
+        client.put("retry_on_http_429", Value::Scalar("false".to_owned(), false));
+    }
+    let endpoint = report.catalog.schema("loki.write")?.field("endpoint")?.nested?;
+    let (mut body, mut inner) = (Body::default(), Body::default());
+    inner.fill(endpoint(), client, &DIALECT, "clients", report);
+    body.add("endpoint", inner);
+    let labels = labels.map(|labels| expression(&labels, "map(string)"));
+    body.set("external_labels", labels.unwrap_or("{}".to_owned()));
+    if let Some(streams) = streams {
+        body.set("max_streams", streams);
+    }
+    block::component("loki.write", label, &body, report)
+}
+
+/// A job, and the parts of its pipeline written so far.
+struct Job<'a> {
+    config: Section,
+    name: String,
+    label: String,
+    global: &'a Global,
+    rules: Vec<Node>,
+    stages: Vec<Node>,
+    /// The `forward_to` expression of its sources.
+    receivers: Option<String>,
+    /// Targets after relabelling, and the rules alone.
+    relabelled: Option<(String, String)>,
+}
+
+impl<'a> Job<'a> {
+    fn new(mut config: Section, global: &'a Global, labels: &mut HashSet<String>) -> Self {
+        let name = config.take_text("job_name").unwrap_or_default();
+        let label = distinct(label_in(&global.prefix, &name), labels);
+        let rules = config.take_list("relabel_configs");
+        let stages = config.take_list("pipeline_stages");
+        Self { config, name, label, global, rules, stages, receivers: None, relabelled: None }
+    }
+
+    fn convert(mut self, out: &mut Vec<String>, report: &mut Report) {
+        let containers = self.config.take_list("docker_sd_configs");
+        self.only_own_pods();
+        let mut agents = self.config.take_all(&["consulagent_sd_configs"]);
+        let mut targets = discoveries(&mut self.config, &self.label, out, report);
+        let fixed = static_targets(&mut self.config, Some("localhost"), report);
+        if !fixed.is_empty() {
+            targets.push(list(fixed));
+        }
+        targets.extend(discoveries(&mut agents, &self.label, out, report));
+        if !targets.is_empty() {
+            self.files(&joined(&targets), out, report);
+        }
+        for (section, component, block) in SOURCES {
+            if let Some(node) = self.config.take(section) {
+                if section == "journal" {
+                    self.tell_position(node.line, report);
+                }
+                self.source(section, component, block, node.section(), out, report);
+            }
+        }
+        for (at, node) in containers.into_iter().enumerate() {
+            self.docker(&numbered(&self.label, at), node.section(), out, report);
+        }
+        report.rest("scrape_configs", self.config);
+    }
+
+    fn tell_position(&self, line: usize, report: &mut Report) {
+        let place = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
+        let lines = format!("file = {}` and `name = {}", self.global.positions, quoted(&self.name));
+        report.advise(line, "the journal is read again, not from Promtail's position", &place, &lines);
+    }
+
+    fn only_own_pods(&mut self) {
+        let discoveries = self.config.0.iter_mut().filter(|(key, _)| key == "kubernetes_sd_configs");
+        for (_, node) in discoveries {
+            let Value::List(items) = &mut node.value else { continue };
+            for item in items {
+                let Value::Map(section) = &mut item.value else { continue };
+                let role =
+                    section.0.iter().find(|(key, _)| key == "role").and_then(|(_, role)| role.clone().text());
+                if role.as_deref() == Some("pod") {
+                    let mut selector = Section::default();
+                    selector.put("role", Value::Scalar("pod".to_owned(), true));
+                    selector.put("field", Value::Expression(OWN_NODE.to_owned()));
+                    section.put("selectors", Value::Map(selector));
+                }
+            }
+        }
+    }
+
+    fn files(&mut self, targets: &str, out: &mut Vec<String>, report: &mut Report) {
+        let mut body = Body::default();
+        body.set("forward_to", self.receivers(out, report));
+        body.set("targets", self.relabelled(targets, out, report).0);
+        body.set("legacy_positions_file", &*self.global.positions);
+        let mut rest = self.config.take_all(&["encoding", "decompression"]);
+        rest.insert("file_watch", self.global.file_watch.clone());
+        let mut matching = Section::default();
+        matching.put("enabled", Value::Scalar("true".to_owned(), false));
+        matching.0.extend(self.global.sync_period.clone().map(|period| ("sync_period".to_owned(), period)));
+        rest.put("file_match", Value::Map(matching));
+        out.extend(block::filled(
+            "loki.source.file",
+            &self.label,
+            body,
+            rest,
+            &DIALECT,
+            "scrape_configs",
+            report,
+        ));
+    }
+
+    fn source(
+        &mut self,
+        section: &str,
+        component: &str,
+        block: Option<&str>,
+        mut config: Section,
+        out: &mut Vec<String>,
+        report: &mut Report,
+    ) {
+        let mut body = Body::default();
+        if section == "windows_events" {
+            config.rename("bookmark_path", "legacy_bookmark_path");
+            body.set("forward_to", self.through_rules(out, report));
+        } else {
+            body.set("forward_to", self.receivers(out, report));
+            body.set("relabel_rules", self.relabelled("[]", out, report).1);
+        }
+        if section == "loki_push_api" {
+            server_blocks(&mut config);
+        }
+        if let Some(block) = block {
+            let mut outer = Section::default();
+            outer.put(block, Value::Map(config));
+            config = outer;
+        }
+        out.extend(block::filled(component, &self.label, body, config, &DIALECT, section, report));
+    }
+
+    fn docker(&mut self, label: &str, config: Section, out: &mut Vec<String>, report: &mut Report) {
+        let (mut own, mut client) = (Section::default(), config.clone());
+        for key in ["host", "refresh_interval"] {
+            own.0.extend(client.take(key).map(|node| (key.to_owned(), node)));
+        }
+        client.0.retain(|(key, _)| {
+            !["port", "filters", "host_networking_host", "match_first_network"].contains(&&**key)
+        });
+        if !client.0.is_empty() {
+            own.put("http_client_config", Value::Map(client));
+        }
+        out.extend(block::filled(
+            "discovery.docker",
+            label,
+            Body::default(),
+            config,
+            &DIALECT,
+            "docker_sd_configs",
+            report,
+        ));
+        let mut body = Body::default();
+        body.set("targets", format!("discovery.docker.{label}.targets"));
+        body.set("forward_to", self.receivers(out, report));
+        body.set("relabel_rules", self.relabelled("[]", out, report).1);
+        out.extend(block::filled(
+            "loki.source.docker",
+            label,
+            body,
+            own,
+            &DIALECT,
+            "docker_sd_configs",
+            report,
+        ));
+    }
+
+    /// Returns the receivers for a source without `relabel_rules`, inserting a `loki.relabel` if needed.
+    fn through_rules(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
+        let receivers = self.receivers(out, report);
+        if self.rules.is_empty() {
+            return receivers;
+        }
+        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
+        body.set("forward_to", receivers);
+        out.extend(block::component("loki.relabel", &self.label, &body, report));
+        format!("[loki.relabel.{}.receiver]", self.label)
+    }
+
+    /// Returns the receivers for sources, inserting a `loki.process` if there are stages.
+    fn receivers(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
+        if let Some(known) = &self.receivers {
+            return known.clone();
+        }
+        let mut body = Body::default();
+        body.set("forward_to", self.global.writers.clone());
+        let mut stages = self.global.limits.clone();
+        stages.extend(
+            std::mem::take(&mut self.stages).into_iter().filter_map(|node| stages::stage(node, report)),
+        );
+        let receivers = if stages.is_empty() {
+            self.global.writers.clone()
+        } else {
+            for (name, stage) in stages {
+                body.add(&name, stage);
+            }
+            out.extend(block::component("loki.process", &self.label, &body, report));
+            format!("[loki.process.{}.receiver]", self.label)
+        };
+        self.receivers.insert(receivers).clone()
+    }
+
+    /// The targets after the job's rules, and the rules; `null` if there are none.
+    fn relabelled(&mut self, targets: &str, out: &mut Vec<String>, report: &mut Report) -> (String, String) {
+        if self.rules.is_empty() && self.relabelled.is_none() {
+            return (targets.to_owned(), "null".to_owned());
+        }
+        if let Some(known) = &self.relabelled {
+            return known.clone();
+        }
+        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
+        body.set("targets", targets);
+        out.extend(block::component("discovery.relabel", &self.label, &body, report));
+        let name = format!("discovery.relabel.{}", self.label);
+        self.relabelled.insert((format!("{name}.output"), format!("{name}.rules"))).clone()
+    }
+}

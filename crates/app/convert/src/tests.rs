@@ -1,0 +1,419 @@
+//! Tests with complete files of each format, and with Alloy's converter test cases.
+
+use std::path::Path;
+
+use super::*;
+
+/// Returns the output and the report.
+fn converted(format: Format, text: &str) -> (String, Vec<String>) {
+    converted_with(format, text, "")
+}
+
+fn assert_has(text: &str, parts: &[&str]) {
+    let squeezed = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in parts {
+        assert!(squeezed.contains(part), "{part} is not in\n{text}");
+    }
+}
+
+fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<String>) {
+    let mut report = Report::new(crate::catalog::test_families());
+    let text = convert(text, Some(format), flags, false, &mut report).unwrap();
+    let source = runtime::Source::text("converted.alloy", &*text);
+    let found = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
+    assert!(!found.diagnostics.has_errors(), "{text}\n{}", found.diagnostics);
+    (text, report.lines)
+}
+
+#[test]
+fn a_job_of_prometheus_becomes_components_and_what_is_left_is_named() {
+    let (text, report) = converted(
+        Format::Prometheus,
+        "global: {scrape_interval: 1d, evaluation_interval: 1m}\n\
+         scrape_configs:\n- job_name: shop-1\n  static_configs: [{targets: [a]}]\n  \
+         relabel_configs: [{action: labeldrop, regex: x}]\n  bearer_token: t\n\
+         remote_write: [{url: http://m}]\n",
+    );
+    for part in [
+        "discovery.relabel \"shop_1\" {\n\ttargets = [{\n\t\t__address__ = \"a\",",
+        "credentials = \"t\"",
+        "scrape_interval = \"24h0m0s\"",
+        "forward_to      = [prometheus.remote_write.default.receiver]",
+    ] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert_eq!(report, ["(Error) line 1: global evaluation_interval can't be converted"]);
+}
+
+#[test]
+fn a_job_without_a_timeout_has_one_that_fits() {
+    let (text, report) = converted(
+        Format::Prometheus,
+        "global: {scrape_interval: 5s, external_labels: {replica: '${HOSTNAME}', zone: $ZONE-a}}\n\
+         scrape_configs: [{job_name: a}, {job_name: b, scrape_interval: 1m}]\nremote_write: [{url: http://m}]\n",
+    );
+    assert_eq!(text.matches("scrape_timeout").count(), 1, "{text}");
+    for part in ["scrape_timeout  = \"5s\"", "coalesce(sys.env(\"HOSTNAME\"), \"\")", "sys.env(\"ZONE\")"] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert!(report.is_empty(), "{report:?}");
+    let (text, report) = converted(Format::Prometheus, "scrape_configs: [{job_name: a}]");
+    assert!(text.contains("forward_to = []") && report[0].contains("no remote_write"), "{text} {report:?}");
+}
+
+#[test]
+fn names_that_become_one_label_stay_apart() {
+    let file = "scrape_configs: [{job_name: a-b}, {job_name: a_b}]\nremote_write: [{url: http://m}]";
+    let (text, report) = converted(Format::Prometheus, file);
+    assert!(text.contains("\"a_b\" {") && text.contains("\"a_b_2\" {"), "{text}");
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn actions_are_read_in_any_case_and_differences_are_warnings() {
+    let (text, report) = converted(
+        Format::Prometheus,
+        "remote_write: [{url: http://m, write_relabel_configs: [{action: LabelDrop, regex: a}]}]\n\
+         scrape_configs:\n- job_name: k\n  relabel_configs:\n  \
+         - {source_labels: [job], regex: '', target_label: job, replacement: k}\n  \
+         - {source_labels: [job, __scheme__], action: UpperCase, target_label: b}",
+    );
+    assert_has(&text, &["action = \"labeldrop\"", "action = \"uppercase\"", "regex = \"\""]);
+    assert_eq!(report.len(), 1, "{report:?}");
+    assert!(report[0].starts_with("(Warning) line 6: job \"k\": this rule reads __scheme__"), "{report:?}");
+}
+
+#[test]
+fn what_is_refused_is_named_with_its_line_of_the_file() {
+    let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
+                - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
+                - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
+                - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
+    let mut report = Report::new(crate::catalog::test_families());
+    convert(file, None, "", false, &mut report).unwrap();
+    for wanted in [
+        "4: prometheus.remote_write.default: \"x\" should be number",
+        "10: discovery.relabel.a: error parsing regexp",
+        "11: prometheus.scrape.a: \"soon\"",
+        "12: job_name \"a\" is there twice",
+        "14: discovery.file.a_2: missing required attribute",
+        "15: a job has no job_name",
+    ] {
+        let wanted = format!("(Error) line {wanted}");
+        assert!(report.lines.iter().any(|line| line.starts_with(&wanted)), "{wanted}\n{:#?}", report.lines);
+    }
+}
+
+#[test]
+fn with_clustering_jobs_are_shared_and_integrations_are_not() {
+    let jobs = "scrape_configs: [{job_name: a}, {job_name: b}]";
+    let pipeline = "service: {pipelines: {metrics: {receivers: [prometheus], exporters: [debug]}}}";
+    for (file, shared) in [
+        (jobs.to_owned(), 2),
+        (
+            format!(
+                "metrics: {{configs: [{{name: m, {jobs}}}]}}\nintegrations: {{agent: {{enabled: true}}}}"
+            ),
+            2,
+        ),
+        (format!("receivers: {{prometheus: {{config: {{{jobs}}}}}}}\nexporters: {{debug: }}\n{pipeline}"), 2),
+        ("clients: [{url: http://l}]\nscrape_configs: [{job_name: a, journal: {}}]".to_owned(), 0),
+    ] {
+        let mut report = Report::new(crate::catalog::test_families());
+        let text = convert(&file, None, "", true, &mut report).unwrap();
+        assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), shared, "{text}");
+        assert!(!report.has_errors, "{:?}", report.lines);
+        assert_eq!(report.lines.concat().contains("--clustering has no effect"), shared == 0);
+    }
+}
+
+#[test]
+fn a_result_that_can_not_be_loaded_is_no_success() {
+    let mut report = Report::new(crate::catalog::test_families());
+    let file = "receivers: {otlp: {protocols: {grpc: }}}\nprocessors: {batch/a-b: , batch/a_b: }\nexporters: {debug: }\n\
+                service: {pipelines: {traces: {receivers: [otlp], processors: [batch/a-b, batch/a_b], exporters: [debug]}}}";
+    convert(file, None, "", false, &mut report).unwrap();
+    assert!(report.has_errors && report.lines[0].contains("a_b"), "{:?}", report.lines);
+}
+
+#[test]
+fn stages_and_clients_of_promtail_become_components() {
+    let (text, report) = converted(
+        Format::Promtail,
+        "clients: [{url: http://l/loki/api/v1/push, batchsize: 1500}]\n\
+         scrape_configs:\n- job_name: app\n  static_configs: [{labels: {__path__: /var/log/*.log}}]\n  \
+         pipeline_stages:\n  - regex: {expression: '(?P<level>\\w+)'}\n  - labels: {level: }\n  \
+         - metrics: {lines: {type: Counter, config: {match_all: true, action: inc}}}\n",
+    );
+    for part in [
+        "loki.process \"app\"",
+        "level = null",
+        "metric.counter {\n\t\t\tname ",
+        "__address__ = \"localhost\"",
+        "legacy_positions_file = \"/var/log/positions.yaml\"",
+        "batch_size = \"1KiB476B\"",
+        "max_idle_duration = \"0s\"",
+    ] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert!(report.len() == 1 && report[0].ends_with("lines `prefix = \"promtail_custom_\"`"), "{report:?}");
+}
+
+#[test]
+fn pipelines_of_opentelemetry_become_references() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "receivers:\n  otlp: {protocols: {grpc: }}\n  \
+         prometheus: {config: {scrape_configs: [{job_name: a, static_configs: [{targets: ['${env:IP}:8888']}]}]}}\n\
+         processors:\n  batch:\n  transform: {trace_statements: ['set(span.name, \"a\")', {statements: ['set(span.name, \"b\")']}]}\n  memory_limiter: {check_interval: 1s, limit_mib: 400}\n\
+         exporters:\n  otlp/2: {endpoint: '${env:HOST}:4317', tls: {insecure: true}}\n  \
+         prometheusremotewrite: {endpoint: 'http://m/api/v1/write'}\n\
+         service:\n  pipelines:\n    \
+         traces: {receivers: [otlp], processors: [memory_limiter, transform, batch], exporters: [otlp/2]}\n    \
+         metrics: {receivers: [otlp, prometheus], exporters: [prometheusremotewrite]}\n",
+    );
+    for part in [
+        "endpoint = \"localhost:4317\"",
+        "metrics = [otelcol.exporter.prometheus.default.input]",
+        "traces  = [otelcol.processor.memory_limiter.default.input]",
+        "endpoint = coalesce(sys.env(\"HOST\"), \"\") + \":4317\"",
+        "forward_to = [prometheus.remote_write.default.receiver]",
+        "forward_to = [otelcol.receiver.prometheus.default.receiver]",
+        "limit          = \"400MiB\"",
+        "__address__ = coalesce(sys.env(\"IP\"), \"\") + \":8888\"",
+        "trace = [\"set(span.name, \\\"a\\\")\", \"set(span.name, \\\"b\\\")\"]",
+    ] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn instances_and_integrations_of_the_agent_have_their_names() {
+    let (text, report) = converted(
+        Format::Static,
+        "metrics:\n  global: {scrape_interval: 30s, remote_write: [{url: http://m}]}\n  \
+         configs: [{name: a, scrape_configs: [{job_name: b, static_configs: [{targets: [c]}]}]}]\n\
+         logs:\n  positions_directory: /p\n  configs:\n  - name: d\n    clients: [{url: http://l}]\n    \
+         scrape_configs: [{job_name: e, static_configs: [{labels: {__path__: /f}}]}]\n\
+         integrations:\n  prometheus_remote_write: [{url: http://m}]\n  \
+         node_exporter: {enabled: true, filesystem_mount_timeout: 7s}\n",
+    );
+    for part in [
+        "prometheus.scrape \"metrics_a_b\"",
+        "forward_to      = [prometheus.remote_write.metrics_a.receiver]",
+        "forward_to = [loki.write.logs_d.receiver]",
+        "legacy_positions_file = \"/p/d.yml\"",
+        "prometheus.exporter.unix \"integrations_node_exporter\" {\n\tfilesystem {\n\t\tmount_timeout = \"7s\"",
+        "targets = prometheus.exporter.unix.integrations_node_exporter.targets",
+        "replacement  = \"integrations/node_exporter\"",
+    ] {
+        assert!(text.contains(part), "{part} is not in\n{text}");
+    }
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn every_key_that_is_left_out_is_named_with_its_line() {
+    for (format, file, wanted) in [
+        (
+            Format::Prometheus,
+            "scrape_configs:\n- job_name: a\n  static_configs:\n  - label: {a: b}",
+            "4: static_configs label",
+        ),
+        (
+            Format::Prometheus,
+            "scrape_configs:\n- job_name: a\n  basic_auth: me",
+            "3: scrape_configs basic_auth",
+        ),
+        (Format::Promtail, "target_config:\n  stdin: true", "2: target_config stdin"),
+        (
+            Format::Promtail,
+            "scrape_configs:\n- journal: {}\n  pipeline_stages:\n  - cri:\n    docker:",
+            "4: a pipeline stage",
+        ),
+        (Format::Static, "metrics:\n  configs:\n  - host_filter: true", "3: host_filter"),
+        (
+            Format::Static,
+            "traces:\n  configs:\n  - service_graphs: {enabled: true}",
+            "3: traces service_graphs",
+        ),
+        (Format::Otelcol, "extensions:\n  oidc:\nservice: {extensions: [oidc]}", "2: extension oidc"),
+    ] {
+        let (_, report) = converted(format, file);
+        assert!(
+            report.iter().any(|line| line.starts_with(&format!("(Error) line {wanted}"))),
+            "{file}\n{report:?}"
+        );
+    }
+    let alloys =
+        convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(crate::catalog::test_families()));
+    assert!(alloys.unwrap_err().contains("needs no conversion"));
+}
+
+#[test]
+fn jobs_inherit_limits_and_merged_keys_and_azure_has_its_login() {
+    let (text, report) = converted(
+        Format::Prometheus,
+        "global: {sample_limit: 5}\nremote_write: [{url: http://m}]\nscrape_configs:\n\
+         - &a {job_name: a, scheme: https, metrics_path: /a}\n\
+         - job_name: b\n  metrics_path: /b\n  <<: [*a]\n  \
+         azure_sd_configs: [{subscription_id: s, authentication_method: ManagedIdentity, client_id: c}]",
+    );
+    let job = "job_name = \"b\" metrics_path = \"/b\" scheme = \"https\" sample_limit = 5";
+    assert_has(&text, &[job, "managed_identity { client_id = \"c\" }"]);
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn variables_in_stages_need_promtails_flag() {
+    let file = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}\n  \
+                pipeline_stages: [{static_labels: {zone: '${ZONE}'}}]";
+    let (text, report) = converted(Format::Promtail, file);
+    assert!(text.contains("\"${ZONE}\"") && report[0].contains("line 5: ${ZONE} stays text"), "{report:?}");
+    let (text, report) = converted_with(Format::Promtail, file, "-config.expand-env=true");
+    assert!(
+        text.contains("zone = coalesce(sys.env(\"ZONE\"), \"\")") && !report.concat().contains("ZONE"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_connector_is_there_once_and_joins_pipelines_of_other_names() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "receivers: {otlp: {protocols: {grpc: }}}\nconnectors: {spanmetrics: }\nexporters: {debug: }\n\
+         service:\n  pipelines:\n    traces/a: {receivers: [otlp], exporters: [spanmetrics]}\n    \
+         traces/b: {receivers: [otlp], exporters: [spanmetrics]}\n    \
+         metrics/c: {receivers: [spanmetrics], exporters: [debug]}",
+    );
+    assert_eq!(text.matches("otelcol.connector.spanmetrics \"").count(), 1, "{text}");
+    assert_has(&text, &["metrics = [otelcol.exporter.debug.c_default.input]"]);
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn the_agents_server_traces_and_newer_integrations_are_converted() {
+    let (text, report) = converted_with(
+        Format::Static,
+        "server: {log_level: '${COLLECTOR_TEST_NOT_SET:-debug}'}\n\
+         metrics: {configs: [{name: default, remote_write: [{url: http://m}]}]}\n\
+         integrations:\n  redis_configs: [{instance: r, redis_addr: 'r:6379', check_keys: 'a,b'}]\n  \
+         blackbox:\n    blackbox_targets: [{name: n, address: 'http://n', module: m}]\n    \
+         blackbox_config: {modules: {m: {prober: http, http: {valid_status_codes: [200], body: 'no'}}}}\n\
+         traces:\n  configs:\n  - receivers: {otlp: {protocols: {grpc: }}}\n    batch: {timeout: 1s}\n    \
+         remote_write: [{endpoint: 't:443', basic_auth: {username: u, password_file: /p}}]",
+        "-config.expand-env",
+    );
+    assert_has(
+        &text,
+        &[
+            "logging { level = \"debug\" }",
+            "prometheus.exporter.redis \"integrations_r\" { redis_addr = \"r:6379\" check_keys = [\"a\", \"b\"] }",
+            "target_label = \"instance\" replacement = \"r\"",
+            "valid_status_codes:\\n - 200\\n body: 'no'\\n\"",
+            "traces = [otelcol.exporter.otlp.default_0.input]",
+            "auth = otelcol.auth.basic.default_otlp0.handler",
+        ],
+    );
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
+    let clients = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}";
+    for (format, file, absent, wanted) in [
+        (
+            Format::Promtail,
+            clients,
+            "legacy_position",
+            "`file = \"/var/log/positions.yaml\"` and `name = \"a\"`",
+        ),
+        (
+            Format::Promtail,
+            &*format!("{clients}\n  pipeline_stages: [{{drop: {{older_than: soon}}}}]"),
+            "stage.drop",
+            "(Error) line 5: pipeline stage drop is left out, as Promtail can't read its older_than",
+        ),
+        (
+            Format::Prometheus,
+            "scrape_configs: [{job_name: a, nomad_sd_configs: [{}]}]",
+            "nomad",
+            "add `discovery.nomad \"a\" { }`",
+        ),
+        (
+            Format::Static,
+            "integrations:\n  blackbox: {enabled: true, config_file: b, probe_timeout_offset: 2}",
+            "\"2s\"",
+            "line 2: probes have more time: to keep it as it was, give \
+             prometheus.exporter.blackbox.integrations_blackbox `probe_timeout_offset = \"2s\"`",
+        ),
+    ] {
+        let mut report = Report::new(crate::catalog::test_families());
+        let text = convert(file, Some(format), "", false, &mut report).unwrap();
+        assert!(
+            !text.contains(absent) && report.lines.concat().contains(wanted),
+            "{text}{:#?}",
+            report.lines
+        );
+    }
+}
+
+/// The first hash is Alloy's. The second is from JSON written by hand to match Prometheus' structs.
+#[test]
+fn the_agents_endpoints_keep_their_names() {
+    let (text, _) = converted(
+        Format::Static,
+        "metrics:\n  global: {remote_write: [{url: 'http://localhost:9009/api/prom/push'}]}\n  configs:\n  \
+         - name: a\n  - name: b\n  - name: c\n    remote_write:\n    - {url: 'http://m', name: own}\n    \
+         - url: 'http://m/?a&b'\n      bearer_token: t\n      headers: {b: 1, a: x}\n      remote_timeout: 90s\n      \
+         tls_config: {ca_file: /c}\n      write_relabel_configs: [{source_labels: [x], action: Drop}]",
+    );
+    assert_eq!(text.matches("\"a-04b53d\"").count(), 2, "{text}");
+    assert_has(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
+}
+
+/// A Windows-only test case whose expected output differs from that on Linux. The case
+/// `static_linux/promtail_prom` covers the same input.
+const ON_WINDOWS: &str = "static_windows/promtail_prom";
+
+/// Needs a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Outputs that differ
+/// are written next to the expected files.
+#[test]
+fn alloys_pairs_are_the_same_byte_for_byte() {
+    let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };
+    let converters = PathBuf::from(checkout).join("internal/converter/internal");
+    let (mut same, mut lacking, mut other) = (0, 0, Vec::new());
+    for path in pairs_in(&converters) {
+        let name = path.strip_prefix(&converters).unwrap().with_extension("").display().to_string();
+        let wanted = std::fs::read_to_string(&path).unwrap();
+        let mut components = wanted.lines().filter_map(|line| line.split_once(" \"")).map(|(name, _)| name);
+        if components
+            .any(|name| !name.starts_with('\t') && Catalog(catalog::test_families()).schema(name).is_none())
+        {
+            lacking += 1;
+            continue;
+        }
+        let format = Format::from_str(name.split("convert").next().unwrap(), false).ok();
+        let features = if name.contains("-v2") { "integrations-next" } else { "" };
+        let flags =
+            format!("-config.expand-env={} -enable-features={features}", format == Some(Format::Static));
+        let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
+        let found =
+            convert(&file, format, &flags, false, &mut Report::new(crate::catalog::test_families())).unwrap();
+        if found == wanted {
+            same += 1;
+        } else {
+            std::fs::write(path.with_extension("found"), found).unwrap();
+            other.push(name.replace("convert/testdata", ""));
+        }
+    }
+    println!("{same} the same, {} not, {lacking} lack a component", other.len());
+    assert_eq!(other, [ON_WINDOWS]);
+}
+
+fn pairs_in(folder: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path());
+    let paths = paths.flat_map(|path| if path.is_dir() { pairs_in(&path) } else { vec![path] });
+    paths.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
+}

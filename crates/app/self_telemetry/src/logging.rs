@@ -1,0 +1,446 @@
+//! The collector's own log on stderr. The `logging` block sets the level and format, and the level can be
+//! overridden at run time. Lines logged before the block is read are buffered, so that they use its format.
+
+mod forwarded;
+mod line;
+mod recent;
+pub mod stderr;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use runtime::{LogFormat, LogLevel, LoggingConfig};
+use tokio::time::Instant;
+use tracing::span::{Attributes, Id};
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{Registry, reload};
+
+use crate::spans::{self, Spans};
+use forwarded::Forwarded;
+use line::Record;
+use recent::Recent;
+pub use recent::Said;
+
+/// The workspace crates, to which the log level applies. Other crates log only warnings and errors, because
+/// their routine messages do not help an operator.
+const OURS: &[&str] = &[
+    "adjtimex",
+    "admin",
+    "cluster",
+    "collector",
+    "component",
+    "convert",
+    "database_components",
+    "delivery",
+    "discovery_components",
+    "docker",
+    "exporter_components",
+    "exposition",
+    "fs_watch",
+    "import_components",
+    "kubernetes",
+    "kubernetes_sync",
+    "loadtest",
+    "local_components",
+    "loki_components",
+    "mimir_components",
+    "model",
+    "net",
+    "otelcol_components",
+    "otlp",
+    "ottl",
+    "prometheus_components",
+    "proto",
+    "push_source",
+    "pyroscope_components",
+    "remote_components",
+    "remote_write",
+    "runtime",
+    "scrape",
+    "self_telemetry",
+    "sharding",
+    "sink",
+    "stages",
+    "syntax",
+    "tail",
+    "target_groups",
+];
+
+/// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
+/// reports those messages instead.
+const SILENT: &str = "chitchat";
+
+/// How long lines are buffered for the `logging` block, so that a hanging startup still produces output.
+const HOLD: Duration = Duration::from_secs(10);
+/// The maximum number of buffered lines.
+const MAX_HELD: usize = 10_000;
+/// The number of recent lines kept for support bundles.
+const LATEST: usize = 2_000;
+
+/// A handle for configuring the log.
+#[derive(Clone)]
+pub struct Logging {
+    filter: reload::Handle<Targets, Registry>,
+    output: Arc<Output>,
+    level: Arc<Mutex<Levels>>,
+}
+
+/// The configured log level and its override.
+struct Levels {
+    /// The level of the `logging` block.
+    configured: Level,
+    /// The run-time override, with its expiry if it has one.
+    set: Option<(Level, Option<Instant>)>,
+}
+
+/// A snapshot of the log level.
+pub struct LevelNow {
+    /// The effective level.
+    pub level: &'static str,
+    /// The level of the `logging` block.
+    pub configured: &'static str,
+    /// The remaining duration of the override, if it expires.
+    pub left: Option<Duration>,
+}
+
+impl Logging {
+    /// Installs the global subscriber. Lines are buffered until [`Logging::apply`] or [`Logging::release`],
+    /// or until the process panics. `spans` receives the traces.
+    pub fn install(spans: Spans) -> Self {
+        stderr::start();
+        // Buffered lines are filtered when they are written.
+        let (filter, handle) = reload::Layer::new(targets(Level::DEBUG));
+        let logging = Self::new(handle);
+        // This fails only if a subscriber is already installed.
+        let log = tracing_subscriber::registry().with(filter).with(Lines(logging.output.clone()));
+        let _ = log.with(spans).try_init();
+        let held = logging.output.clone();
+        let report = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            held.release(Level::INFO);
+            if !stderr::report_panic(panic) {
+                report(panic);
+            }
+        }));
+        logging
+    }
+
+    /// Creates a handle that is not installed.
+    pub fn silent() -> Self {
+        Self::new(reload::Layer::new(targets(Level::DEBUG)).1)
+    }
+
+    fn new(filter: reload::Handle<Targets, Registry>) -> Self {
+        Self {
+            filter,
+            output: Arc::default(),
+            level: Arc::new(Mutex::new(Levels { configured: Level::INFO, set: None })),
+        }
+    }
+
+    /// Applies a `logging` block. A run-time override stays until it expires.
+    pub fn apply(&self, config: &LoggingConfig) {
+        self.output.json.store(config.format == LogFormat::Json, Ordering::Relaxed);
+        self.output.forwarded.set(&config.write_to);
+        self.level.lock().configured = match config.level {
+            LogLevel::Error => Level::ERROR,
+            LogLevel::Warn => Level::WARN,
+            LogLevel::Info => Level::INFO,
+            LogLevel::Debug => Level::DEBUG,
+        };
+        self.release();
+    }
+
+    /// Writes the buffered lines, even without a `logging` block.
+    pub fn release(&self) {
+        self.refresh();
+        self.output.release(self.level.lock().now());
+    }
+
+    /// Writes the buffered lines after the buffering timeout.
+    pub async fn release_in_time(self) {
+        tokio::time::sleep(HOLD).await;
+        if self.output.holds.load(Ordering::Acquire) {
+            self.release();
+        }
+    }
+
+    /// Overrides the level for a duration, or until the next restart. Requires a tokio runtime.
+    pub fn set_level(&self, level: Level, lasting: Option<Duration>) {
+        let end = lasting.map(|lasting| Instant::now() + lasting);
+        self.level.lock().set = Some((level, end));
+        self.refresh();
+        if let Some(end) = end {
+            let this = self.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep_until(end).await;
+                // Skip this if another override has replaced this one.
+                let over = this.level.lock().set.take_if(|(_, set)| *set == Some(end)).is_some();
+                if over {
+                    this.refresh();
+                    tracing::info!("the log has the level of the configuration again");
+                }
+            });
+        }
+    }
+
+    /// Removes the run-time override.
+    pub fn reset_level(&self) {
+        self.level.lock().set = None;
+        self.refresh();
+    }
+
+    /// Registers the counters of dropped lines.
+    ///
+    /// # Errors
+    /// A counter is already registered.
+    pub fn register(&self, registry: &prometheus::Registry) -> Result<(), prometheus::Error> {
+        stderr::register(registry)?;
+        self.output.forwarded.register(registry)
+    }
+
+    /// Forwards lines to the `write_to` receivers. Never returns.
+    pub async fn forward(self) {
+        self.output.forwarded.run().await;
+    }
+
+    /// Forwards the queued lines now.
+    pub fn hand_on(&self) {
+        self.output.forwarded.hand_on();
+    }
+
+    /// The last lines, the newest last.
+    pub fn latest(&self) -> Vec<String> {
+        self.output.latest.lock().iter().cloned().collect()
+    }
+
+    /// Returns a component's recent lines, newest first.
+    pub fn of_component(&self, id: &str) -> Vec<Said> {
+        self.output.recent.of(id)
+    }
+
+    /// Returns the current level.
+    pub fn level(&self) -> LevelNow {
+        let levels = self.level.lock();
+        let left =
+            levels.set.and_then(|(_, end)| end).map(|end| end.saturating_duration_since(Instant::now()));
+        LevelNow {
+            level: line::level_name(levels.now()),
+            configured: line::level_name(levels.configured),
+            left,
+        }
+    }
+
+    fn refresh(&self) {
+        let level = self.level.lock().now();
+        if let Err(error) = self.filter.reload(targets(level)) {
+            tracing::warn!(%error, "the log's level could not be changed");
+        }
+    }
+}
+
+impl Levels {
+    fn now(&self) -> Level {
+        self.set.map_or(self.configured, |(level, _)| level)
+    }
+}
+
+fn targets(level: Level) -> Targets {
+    let others = LevelFilter::from_level(level.min(Level::WARN));
+    Targets::new()
+        .with_default(others)
+        .with_targets(OURS.iter().map(|&name| (name, level)))
+        .with_target(SILENT, LevelFilter::ERROR)
+        .with_target(spans::TARGET, LevelFilter::INFO)
+}
+
+/// The destinations of log lines.
+struct Output {
+    json: AtomicBool,
+    /// Whether lines are being buffered.
+    holds: AtomicBool,
+    held: Mutex<Vec<Record>>,
+    recent: Recent,
+    forwarded: Forwarded,
+    /// The last lines.
+    latest: Mutex<VecDeque<String>>,
+}
+
+impl Default for Output {
+    fn default() -> Self {
+        Self {
+            json: AtomicBool::new(false),
+            holds: AtomicBool::new(true),
+            held: Mutex::default(),
+            recent: Recent::default(),
+            forwarded: Forwarded::default(),
+            latest: Mutex::default(),
+        }
+    }
+}
+
+impl Output {
+    fn take(&self, record: Record) {
+        self.recent.add(&record);
+        if self.holds.load(Ordering::Acquire) {
+            let mut held = self.held.lock();
+            // The buffer may have been released while this thread waited for the lock.
+            if self.holds.load(Ordering::Acquire) && held.len() < MAX_HELD {
+                held.push(record);
+                return;
+            }
+        }
+        self.write(&record);
+    }
+
+    /// Writes the buffered lines that `level` enables. New lines wait until it is done, which preserves their
+    /// order.
+    fn release(&self, level: Level) {
+        // A thread that panics while it holds the lock must not deadlock.
+        let Some(mut held) = self.held.try_lock_for(Duration::from_secs(1)) else { return };
+        let targets = targets(level);
+        for record in held
+            .drain(..)
+            .filter(|record| targets.would_enable(record.origin.target(), record.origin.level()))
+        {
+            self.write(&record);
+        }
+        self.holds.store(false, Ordering::Release);
+    }
+
+    /// Keeps a line in the recent history, unless it contains user data.
+    fn remember(&self, record: &Record, line: &str) {
+        if record.origin.target() == recent::DATA {
+            return;
+        }
+        let mut latest = self.latest.lock();
+        if latest.len() == LATEST {
+            latest.pop_front();
+        }
+        latest.push_back(line.chars().take(recent::LENGTH).collect());
+    }
+
+    fn write(&self, record: &Record) {
+        let mut line = record.line(self.json.load(Ordering::Relaxed));
+        self.forwarded.add(record, &line);
+        self.remember(record, &line);
+        line.push('\n');
+        stderr::write(line);
+    }
+}
+
+/// A layer that passes each event to the output.
+struct Lines(Arc<Output>);
+
+/// The component that a span is about.
+struct About(String);
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Lines {
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        if let (Some(component), Some(span)) = (line::component(attributes), context.span(id)) {
+            span.extensions_mut().insert(About(component));
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        let mut record = Record::of(event);
+        if record.component().is_none() {
+            let about = context.event_scope(event).into_iter().flatten();
+            let about = about.filter_map(|span| Some(span.extensions().get::<About>()?.0.clone()));
+            record.add_component(about.into_iter().next());
+        }
+        self.0.take(record);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    /// The name of each package of the workspace, as its events have it.
+    fn crates() -> Vec<String> {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        let manifest = |path: &str| std::fs::read_to_string(root.join(path).join("Cargo.toml")).unwrap();
+        let workspace = manifest(".");
+        let (_, list) = workspace.split_once("members = [").unwrap();
+        let folders = list
+            .split_once(']')
+            .unwrap()
+            .0
+            .split(',')
+            .map(|folder| folder.trim().trim_matches('"'))
+            .filter(|folder| !folder.is_empty());
+        folders
+            .map(|folder| {
+                manifest(folder)
+                    .split_once("name = \"")
+                    .unwrap()
+                    .1
+                    .split_once('"')
+                    .unwrap()
+                    .0
+                    .replace('-', "_")
+            })
+            .collect()
+    }
+
+    #[test]
+    fn what_a_component_logs_is_remembered_under_its_id() {
+        let output = Arc::new(Output::default());
+        let log = tracing_subscriber::registry().with(Lines(output.clone()));
+        tracing::subscriber::with_default(log, || {
+            tracing::error_span!("component", component_id = "a").in_scope(|| tracing::warn!(n = 1, "full"));
+            tracing::info!(component_id = "a", "works again");
+            tracing::debug!(component_id = "a", "a detail");
+            tracing::info!("of none");
+        });
+        let said = output.recent.of("a");
+        let said: Vec<(&str, &str)> = said.iter().map(|said| (said.level, &*said.text)).collect();
+        assert_eq!(said, [("info", "works again"), ("warn", "full n=1")]);
+        assert!(output.held.lock()[0].line(false).ends_with("level=warn msg=full n=1 component_id=a"));
+    }
+
+    #[test]
+    fn every_crate_of_the_program_is_heard_and_nobody_else_below_warnings() {
+        // Build-time crates, test crates and tools do not log.
+        for name in crates().iter().filter(|name| {
+            ![
+                "syntax_derive",
+                "allocator",
+                "build_info",
+                "self_metrics",
+                "testkit",
+                "conformance",
+                "e2e",
+                "xtask",
+            ]
+            .contains(&name.as_str())
+        }) {
+            assert!(OURS.contains(&name.as_str()), "{name} is missing in OURS");
+        }
+        let debug = targets(Level::DEBUG);
+        assert!(debug.would_enable("cluster::node", &Level::DEBUG));
+        for foreign in [
+            "h2::codec::framed_read",
+            "hyper_util::client",
+            "chitchat::server",
+            "rustls::conn",
+            "a_crate_of_next_year",
+        ] {
+            assert!(!debug.would_enable(foreign, &Level::INFO), "{foreign}");
+        }
+        assert!(
+            debug.would_enable("rustls::conn", &Level::WARN)
+                && !debug.would_enable("chitchat::server", &Level::WARN)
+        );
+        assert!(!targets(Level::ERROR).would_enable("rustls::conn", &Level::WARN));
+    }
+}

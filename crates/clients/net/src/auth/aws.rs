@@ -1,0 +1,136 @@
+//! Signs requests for AWS, with credentials from the same sources that the AWS tools use.
+
+mod chain;
+mod instance;
+mod profile;
+mod sign;
+mod sts;
+
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use http::Request;
+use http::request::Parts;
+use http_body_util::{BodyExt, Full};
+use jiff::Timestamp;
+use syntax::Secret;
+
+use crate::auth::token::failed;
+use crate::client::ClientOptions;
+use crate::client::lease::{Lease, Leased};
+use crate::config::{RoleSession, SigV4Config};
+use crate::error::{ConfigError, StepError};
+use chain::Chain;
+pub(crate) use instance::Instance;
+pub(crate) use sign::{Scope, host, sign};
+
+/// The prefix of error messages.
+pub(crate) const WHO: &str = "sigv4";
+/// The default service name in signatures: Amazon Managed Service for Prometheus.
+const DEFAULT_SERVICE: &str = "aps";
+/// Keys are renewed this long before they expire (30 to 60 seconds in Prometheus).
+const EARLY: Duration = Duration::from_secs(60);
+
+/// AWS credentials for signing.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Keys {
+    pub(crate) id: String,
+    pub(crate) secret: Secret,
+    /// The session token of temporary credentials.
+    pub(crate) session_token: Option<Secret>,
+}
+
+impl Keys {
+    /// Creates a lease on these keys that ends at `expiry`, an RFC 3339 timestamp.
+    fn until(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
+        let Some(expiry) = expiry else { return Ok(Lease::new(self, None, EARLY)) };
+        let at: Timestamp = expiry.parse().map_err(|_| failed(WHO, "the credentials' expiry is no time"))?;
+        let left = SystemTime::from(at).duration_since(SystemTime::now()).unwrap_or_default();
+        if left.is_zero() {
+            return Err(failed(WHO, format!("the credentials have expired at {expiry}")));
+        }
+        Ok(Lease::new(self, Some(left), EARLY))
+    }
+}
+
+/// Returns the URL of a service such as `monitoring` or `ec2`. As in the AWS tools, `AWS_ENDPOINT_URL`
+/// overrides it (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-ss-endpoints.html>).
+#[must_use]
+pub fn endpoint(service: &str, region: &str) -> String {
+    let given = std::env::var("AWS_ENDPOINT_URL").ok().filter(|url| !url.is_empty());
+    // <https://docs.aws.amazon.com/general/latest/gr/rande.html>
+    let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
+    // IAM has one global endpoint, whose requests are signed for the partition's first region.
+    let place = if service == "iam" { String::new() } else { format!(".{region}") };
+    given.unwrap_or_else(|| format!("https://{service}{place}.amazonaws.com{suffix}/"))
+}
+
+/// Resolves the region from the configuration, the environment, the profile or the instance metadata.
+///
+/// # Errors
+/// Fails if none of them provides a region.
+pub async fn region(config: &SigV4Config) -> Result<String, String> {
+    let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
+    let own = |error: StepError| error.cause;
+    match chain.region() {
+        Ok(region) => Ok(region),
+        Err(_) => chain.own_region().await.map_err(|error| format!("no region is given: {}", own(error))),
+    }
+}
+
+/// Signs a request that this process does not send itself, such as a proof of identity that another server
+/// forwards to AWS. Unlike a client with `sigv4`, this does not cache credentials.
+///
+/// # Errors
+/// Fails if the credentials or the region are missing or currently unavailable.
+pub async fn signed(
+    request: Request<Full<Bytes>>,
+    config: &SigV4Config,
+    options: &ClientOptions,
+) -> Result<Request<Full<Bytes>>, String> {
+    let signer = Signer::new(config, options).map_err(|error| error.to_string())?;
+    let (mut parts, body) = request.into_parts();
+    signer.sign(&mut parts, &body).await.map_err(|error| error.cause)?;
+    Ok(Request::from_parts(parts, body))
+}
+
+/// Signs the requests of a client.
+pub(crate) struct Signer {
+    chain: Chain,
+    service: String,
+    keys: Leased<Keys>,
+}
+
+impl Signer {
+    /// Creates the signer without reading files or sending requests.
+    ///
+    /// # Errors
+    /// Fails if the HTTP clients for the AWS credential services cannot be built.
+    pub(crate) fn new(config: &SigV4Config, options: &ClientOptions) -> Result<Self, ConfigError> {
+        let service = if config.service_name.is_empty() { DEFAULT_SERVICE } else { &config.service_name };
+        Ok(Self { chain: Chain::new(config, options)?, service: service.to_owned(), keys: Leased::new() })
+    }
+
+    /// Sets the session options for assuming the configured role.
+    pub(crate) fn with_session(mut self, session: &RoleSession) -> Self {
+        self.chain.session = session.clone();
+        self
+    }
+
+    /// Signs a request. The path is normalized first, because the signature covers the normalized path.
+    ///
+    /// # Errors
+    /// Fails if the credentials or the region are missing or currently unavailable.
+    pub(crate) async fn sign(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
+        let region = self.chain.region()?;
+        let keys = self.keys.get(|_| true, || self.chain.keys()).await?;
+        let scope = Scope { region: &region, service: &self.service, at: Timestamp::now() };
+        sign(request, &bytes_of(body).await, &keys, &scope).map_err(|cause| failed(WHO, cause))
+    }
+}
+
+/// Returns the bytes of an in-memory body. This never waits.
+async fn bytes_of(body: &Full<Bytes>) -> Bytes {
+    let Ok(collected) = body.clone().collect().await;
+    collected.to_bytes()
+}

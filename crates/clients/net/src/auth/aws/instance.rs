@@ -1,0 +1,272 @@
+//! Credentials from the container agent (ECS, EKS) and the EC2 instance metadata service.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
+use http_body_util::Full;
+use serde_json::Value;
+use syntax::Secret;
+use url::{Host, Url};
+
+use super::{Keys, WHO};
+use crate::auth::token::{Answer, ask, failed};
+use crate::client::headers::sensitive;
+use crate::client::lease::Lease;
+use crate::client::{Client, ClientOptions};
+use crate::config::HttpClientConfig;
+use crate::environment::Environment;
+use crate::error::{ConfigError, StepError};
+use crate::file;
+
+/// The base URL of the ECS agent, to which `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` is appended.
+const CONTAINER: &str = "http://169.254.170.2";
+/// The addresses of the ECS and EKS agents. Like loopback addresses, they may be used without TLS.
+const AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
+const METADATA: &str = "http://169.254.169.254";
+const METADATA_V6: &str = "http://[fd00:ec2::254]";
+const ROLES: &str = "latest/meta-data/iam/security-credentials/";
+/// The requested lifetime of a metadata token in seconds. Each lookup requests a new token.
+const TOKEN_SECONDS: HeaderValue = HeaderValue::from_static("60");
+/// In a container beyond the hop limit, the token response never arrives, but requests without a token work.
+/// The AWS SDK for Go makes three attempts of 500 ms (feature/ec2/imds, `defaultResponseHeaderTimeout`).
+const TOKEN_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Kept short, because the metadata address does not respond outside AWS.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum time between renewals of the instance credentials.
+const MAX_AGE: Duration = Duration::from_secs(3600);
+
+const TOKEN: HeaderName = HeaderName::from_static("x-aws-ec2-metadata-token");
+/// The remedy for token failures in a container.
+const HOP_LIMIT: &str = "in a container, raise the instance's hop limit (aws ec2 modify-instance-metadata-options --http-put-response-hop-limit 2)";
+
+/// A client for the container agent and the instance metadata service.
+pub(crate) struct Instance {
+    client: Client,
+    environment: Environment,
+}
+
+impl Instance {
+    pub(crate) fn new(options: &ClientOptions) -> Result<Self, ConfigError> {
+        // Link-local addresses are never reached through a proxy.
+        let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
+        let options = ClientOptions {
+            connect_timeout: CONNECT_TIMEOUT,
+            timeout: Some(TIMEOUT),
+            round_robin_dns: false,
+            ..options.clone()
+        };
+        Ok(Self { environment: options.environment.clone(), client: Client::new(&http, options)? })
+    }
+
+    /// Fetches the container credentials, if an environment variable specifies their URL.
+    pub(super) async fn of_container(&self) -> Result<Option<Lease<Keys>>, StepError> {
+        let relative = self
+            .environment
+            .get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+            .map(|path| format!("{CONTAINER}{path}"));
+        let Some(url) = relative.or_else(|| self.environment.get("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+        else {
+            return Ok(None);
+        };
+        let url = Url::parse(&url)
+            .map_err(|error| failed(WHO, format!("the URL of the container's credentials: {error}")))?;
+        if url.scheme() == "http" && !is_near(&url) {
+            let cause = "the container's credentials are not fetched without TLS but from loopback and the agents of ECS and EKS";
+            return Err(failed(WHO, cause));
+        }
+        let mut request = request(Method::GET, url.as_str())?;
+        if let Some(token) = self.container_token()? {
+            let value = sensitive(token.expose()).ok_or_else(|| {
+                failed(WHO, "the container's token holds characters that no header can hold")
+            })?;
+            request.headers_mut().insert(header::AUTHORIZATION, value);
+        }
+        keys(&text(&expected(url.as_str(), ask(&self.client, WHO, request).await?)?)?).map(Some)
+    }
+
+    fn container_token(&self) -> Result<Option<Secret>, StepError> {
+        let Some(path) = self.environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") else {
+            return Ok(self
+                .environment
+                .get("AWS_CONTAINER_AUTHORIZATION_TOKEN")
+                .map(|token| Secret::new(token.trim())));
+        };
+        let read = file::read_secret(Path::new(&path))
+            .map_err(|error| failed(WHO, format!("the container's token: {error}")))?;
+        Ok(Some(read.1))
+    }
+
+    /// Fetches the credentials of the instance role.
+    pub(super) async fn of_metadata(&self) -> Result<Lease<Keys>, StepError> {
+        let (base, token) = self.service().await?;
+        self.of_role(&format!("{base}/{ROLES}"), token.as_ref()).await
+    }
+
+    /// Fetches the instance metadata value at `path`.
+    pub(super) async fn of_path(&self, path: &str) -> Result<String, StepError> {
+        let (base, token) = self.service().await?;
+        self.metadata(&format!("{base}/{path}"), token.as_ref()).await
+    }
+
+    /// Returns the base URL of the metadata service and a session token for it.
+    async fn service(&self) -> Result<(String, Option<HeaderValue>), StepError> {
+        if self
+            .environment
+            .get("AWS_EC2_METADATA_DISABLED")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        {
+            return Err(failed(WHO, "AWS_EC2_METADATA_DISABLED forbids asking the instance's metadata"));
+        }
+        let is_v6 = self
+            .environment
+            .get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE")
+            .is_some_and(|mode| mode.eq_ignore_ascii_case("ipv6"));
+        let given = self.environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+        let base = given.unwrap_or_else(|| if is_v6 { METADATA_V6 } else { METADATA }.to_owned());
+        let base = base.trim_end_matches('/').to_owned();
+        let token = self.token(&format!("{base}/latest/api/token")).await?;
+        Ok((base, token))
+    }
+
+    /// Fetches an IMDSv2 session token. As in the AWS SDKs, returns `None` if no token is available and the
+    /// fallback to IMDSv1 is allowed.
+    pub(crate) async fn token(&self, url: &str) -> Result<Option<HeaderValue>, StepError> {
+        let mut wanted = request(Method::PUT, url)?;
+        wanted.headers_mut().insert("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS);
+        let answer = tokio::time::timeout(TOKEN_TIMEOUT, ask(&self.client, WHO, wanted)).await;
+        let cause = match answer.unwrap_or_else(|_| Err(failed(WHO, "no answer"))) {
+            Ok(answer) if answer.status == StatusCode::OK => {
+                let token = sensitive(&text(&answer)?)
+                    .ok_or_else(|| failed(WHO, "the instance's metadata token is none"))?;
+                return Ok(Some(token));
+            }
+            Ok(answer) if answer.status == StatusCode::BAD_REQUEST => {
+                return Err(failed(WHO, "the instance's metadata gives no token: 400"));
+            }
+            Ok(answer) => answer.status.to_string(),
+            Err(error) => error.cause,
+        };
+        if self
+            .environment
+            .get("AWS_EC2_METADATA_V1_DISABLED")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        {
+            let forbidden = "AWS_EC2_METADATA_V1_DISABLED forbids going on without";
+            return Err(failed(
+                WHO,
+                format!("the instance's metadata gives no token, and {forbidden}: {cause}; {HOP_LIMIT}"),
+            ));
+        }
+        tracing::debug!(cause, "the instance's metadata is asked without a token");
+        Ok(None)
+    }
+
+    /// Fetches the credentials of the instance role that is listed under `url`.
+    pub(crate) async fn of_role(
+        &self,
+        url: &str,
+        token: Option<&HeaderValue>,
+    ) -> Result<Lease<Keys>, StepError> {
+        let url = url.trim_end_matches('/');
+        let roles = self.metadata(&format!("{url}/"), token).await?;
+        let role = roles.lines().map(str::trim).find(|role| !role.is_empty());
+        let role = role.ok_or_else(|| failed(WHO, "the instance has no role"))?;
+        let mut lease = keys(&self.metadata(&format!("{url}/{role}"), token).await?)?;
+        let latest = tokio::time::Instant::now() + MAX_AGE;
+        lease.renew_at = lease.renew_at.map(|at| at.min(latest));
+        Ok(lease)
+    }
+
+    /// Fetches one metadata value.
+    pub(crate) async fn metadata(&self, url: &str, token: Option<&HeaderValue>) -> Result<String, StepError> {
+        let mut request = request(Method::GET, url)?;
+        request.headers_mut().extend(token.map(|token| (TOKEN, token.clone())));
+        let answer = ask(&self.client, WHO, request).await?;
+        if answer.status == StatusCode::UNAUTHORIZED && token.is_none() {
+            return Err(failed(
+                WHO,
+                format!("the instance's metadata wants a token and gives none: {HOP_LIMIT}"),
+            ));
+        }
+        text(&expected(url, answer)?)
+    }
+}
+
+/// Returns the response if its status is 200.
+fn expected(url: &str, answer: Answer) -> Result<Answer, StepError> {
+    match answer.status {
+        StatusCode::OK => Ok(answer),
+        status => {
+            let path = Url::parse(url).map(|url| url.path().to_owned()).unwrap_or_default();
+            Err(failed(WHO, format!("{path} answers {status}")))
+        }
+    }
+}
+
+/// Whether the host is a loopback or agent address. Names other than `localhost` are rejected because they
+/// can resolve to any address.
+fn is_near(url: &Url) -> bool {
+    let is_agent = |address: IpAddr| AGENTS.iter().any(|agent| agent.parse() == Ok(address));
+    match url.host() {
+        Some(Host::Ipv4(address)) => address.is_loopback() || is_agent(address.into()),
+        Some(Host::Ipv6(address)) => address.is_loopback() || is_agent(address.into()),
+        Some(Host::Domain(name)) => name.eq_ignore_ascii_case("localhost"),
+        None => false,
+    }
+}
+
+fn request(method: Method, url: &str) -> Result<Request<Full<Bytes>>, StepError> {
+    Request::builder().method(method).uri(url).body(Full::default()).map_err(|error| failed(WHO, error))
+}
+
+fn text(answer: &Answer) -> Result<String, StepError> {
+    let text = String::from_utf8(answer.body.to_vec())
+        .map_err(|_| failed(WHO, "the instance's metadata is not UTF-8 text"))?;
+    Ok(text.trim().to_owned())
+}
+
+/// Parses the credentials JSON, which has the same format for containers and instances.
+fn keys(answer: &str) -> Result<Lease<Keys>, StepError> {
+    let answer: Value = serde_json::from_str(answer).unwrap_or_default();
+    if let Some(code) = answer["Code"].as_str().filter(|code| !code.eq_ignore_ascii_case("Success")) {
+        return Err(failed(
+            WHO,
+            format!("the instance gives no credentials: {}", code.chars().take(100).collect::<String>()),
+        ));
+    }
+    let part = |name: &str| {
+        let text = answer[name].as_str().filter(|text| !text.is_empty());
+        text.ok_or_else(|| failed(WHO, format!("the answer with the credentials has no {name}")))
+    };
+    let session_token = answer["Token"].as_str().filter(|text| !text.is_empty()).map(Secret::new);
+    let keys = Keys {
+        id: part("AccessKeyId")?.to_owned(),
+        secret: Secret::new(part("SecretAccessKey")?),
+        session_token,
+    };
+    keys.until(answer.get("Expiration").and_then(Value::as_str))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_near_hosts_are_asked_without_tls() {
+        for (url, near) in [
+            ("http://127.0.0.1:99/x", true),
+            ("http://[::1]/", true),
+            ("http://localhost/", true),
+            ("http://169.254.170.23/v1/credentials", true),
+            ("http://[fd00:ec2::23]/", true),
+            ("http://169.254.169.254/", false),
+            ("http://evil.example/", false),
+        ] {
+            assert_eq!(is_near(&Url::parse(url).unwrap()), near, "{url}");
+        }
+    }
+}

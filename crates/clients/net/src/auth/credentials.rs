@@ -1,0 +1,174 @@
+//! Builds the `Authorization` header. Credential files are reread when they change, so rotating a secret
+//! needs no reload.
+
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::HeaderValue;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use http_body_util::Full;
+use syntax::Secret;
+
+use crate::auth::cloud::Cloud;
+use crate::auth::oauth2::TokenSource;
+use crate::client::ClientOptions;
+use crate::client::headers::sensitive;
+use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig};
+use crate::error::{ConfigError, Step, StepError};
+use crate::file::{SecretFile, read_secret};
+
+/// A secret from the configuration or from a file.
+#[derive(Debug)]
+pub(crate) enum SecretSource {
+    Inline(Secret),
+    File(&'static str, SecretFile),
+}
+
+impl SecretSource {
+    /// Creates the source. `argument` is the name of the file argument, for error messages.
+    pub(crate) fn new(inline: &Secret, argument: &'static str, file: &str) -> Self {
+        if file.is_empty() {
+            Self::Inline(without_line_end(inline))
+        } else {
+            Self::File(argument, SecretFile::new(file))
+        }
+    }
+
+    pub(crate) fn secret(&self) -> Result<Secret, StepError> {
+        match self {
+            Self::Inline(secret) => Ok(secret.clone()),
+            Self::File(argument, file) => file
+                .secret()
+                .map_err(|error| StepError::new(Step::Credentials, format!("{argument}: {error}"))),
+        }
+    }
+}
+
+/// Trims a secret that ends in a line break, since it is presumably file content, such as from `local.file`.
+/// Any other secret is used exactly as written, including spaces.
+#[must_use]
+pub fn without_line_end(secret: &Secret) -> Secret {
+    let text = secret.expose();
+    if text.ends_with(['\n', '\r']) { Secret::new(text.trim()) } else { secret.clone() }
+}
+
+/// Reads a secret from the file named by `<variable>_FILE`, or else from the environment variable itself.
+#[must_use]
+pub fn secret_of(variable: &str) -> Option<Secret> {
+    let given = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let file = given(&format!("{variable}_FILE")).and_then(|path| secret_in(&path).ok());
+    file.or_else(|| given(variable).map(Secret::new))
+}
+
+/// Reads a secret from a file, regardless of its text encoding and surrounding whitespace.
+///
+/// # Errors
+/// The message names the file and the cause.
+pub fn secret_in(path: &str) -> Result<Secret, String> {
+    read_secret(Path::new(path)).map(|(_, secret)| secret)
+}
+
+/// The source of the `Authorization` header.
+pub(crate) enum Credentials {
+    None,
+    Basic { username: String, password: SecretSource },
+    Scheme { scheme: String, secret: SecretSource },
+    OAuth2(Box<TokenSource>),
+    Cloud(Box<Cloud>),
+}
+
+impl Credentials {
+    pub(crate) fn new(
+        config: &HttpClientConfig,
+        cloud: &CloudAuthConfig,
+        options: &ClientOptions,
+    ) -> Result<Self, ConfigError> {
+        if let Some(cloud) = Cloud::new(config, cloud, options)? {
+            return Ok(Self::Cloud(Box::new(cloud)));
+        }
+        if let Some(BasicAuth { username, password, password_file }) = &config.basic_auth {
+            let password = SecretSource::new(password, "basic_auth.password_file", password_file);
+            return Ok(Self::Basic {
+                username: username.trim_end_matches(['\r', '\n']).to_owned(),
+                password,
+            });
+        }
+        if let Some(Authorization { scheme, credentials, credentials_file }) = &config.authorization {
+            let scheme = if scheme.trim().is_empty() { "Bearer" } else { scheme.trim() };
+            let is_empty = credentials_file.is_empty() && credentials.expose().trim().is_empty();
+            if is_empty && scheme.eq_ignore_ascii_case("Bearer") {
+                tracing::warn!("bearer token is empty, so requests are sent without an Authorization header");
+            }
+            let secret = SecretSource::new(credentials, "authorization.credentials_file", credentials_file);
+            return Ok(Self::Scheme { scheme: scheme.to_owned(), secret });
+        }
+        if let Some(oauth2) = &config.oauth2 {
+            return TokenSource::new(oauth2, &config.further, options)
+                .map(|source| Self::OAuth2(Box::new(source)));
+        }
+        if config.bearer_token.is_empty() && config.bearer_token_file.is_empty() {
+            return Ok(Self::None);
+        }
+        let secret = SecretSource::new(&config.bearer_token, "bearer_token_file", &config.bearer_token_file);
+        Ok(Self::Scheme { scheme: "Bearer".to_owned(), secret })
+    }
+
+    /// Adds credentials to a request. An existing `Authorization` header is kept, except with cloud provider
+    /// authentication.
+    ///
+    /// # Errors
+    /// Fails if a secret cannot be read or a token cannot be obtained.
+    pub(crate) async fn authorize(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
+        let header = match self {
+            Self::None => return Ok(()),
+            Self::Cloud(cloud) => return cloud.authorize(request, body).await,
+            _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
+            Self::Basic { username, password } => basic(username, password.secret()?.expose()),
+            Self::Scheme { scheme, secret } => {
+                let secret = secret.secret()?;
+                // `Bearer` without a token is malformed (RFC 6750, 2.1). Any other `type` may itself be the
+                // key.
+                if secret.expose().is_empty() && scheme.eq_ignore_ascii_case("Bearer") {
+                    return Ok(());
+                }
+                let text = format!("{scheme} {}", secret.expose());
+                let unusable = || {
+                    StepError::new(Step::Credentials, "the secret holds characters that no header can hold")
+                };
+                sensitive(text.trim_end()).ok_or_else(unusable)?
+            }
+            Self::OAuth2(source) => source.header().await?,
+        };
+        request.headers.insert(AUTHORIZATION, header);
+        Ok(())
+    }
+}
+
+/// Builds a basic authentication header.
+pub(crate) fn basic(username: &str, password: &str) -> HeaderValue {
+    let encoded = format!("Basic {}", STANDARD.encode(format!("{username}:{password}")));
+    // Base64 is always a valid header value, so the fallback is unreachable.
+    sensitive(&encoded).unwrap_or_else(|| HeaderValue::from_static("Basic"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_content_of_a_file_is_trimmed_and_what_a_user_wrote_is_not() {
+        for (given, sent) in [
+            ("s3cret", "s3cret"),
+            (" s3cret ", " s3cret "),
+            ("s3cret\n", "s3cret"),
+            (" s3cret \r\n", "s3cret"),
+            ("\n", ""),
+        ] {
+            let source = SecretSource::new(&given.into(), "basic_auth.password_file", "");
+            assert_eq!(source.secret().unwrap().expose(), sent, "{given:?}");
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Google Cloud access tokens from a credentials file or the metadata server.
+
+mod federation;
+mod impersonation;
+mod jwt;
+
+use std::future::Future;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, Request};
+use http_body_util::Full;
+use serde_json::Value;
+
+use crate::auth::aws::Instance;
+use crate::auth::token::{self, Token, ask, failed, form};
+use crate::client::lease::{Lease, Leased};
+use crate::client::{Client, ClientOptions};
+use crate::config::{GoogleIamConfig, HttpClientConfig, ProxyConfig};
+use crate::environment::Environment;
+use crate::error::{ConfigError, StepError};
+use crate::file;
+
+/// The prefix of error messages.
+const WHO: &str = "google_iam";
+/// The scope that a token needs to be exchanged for another token.
+const PLATFORM_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
+/// The token URL to use if the credentials file has none.
+const TOKEN_URL: &str = "https://oauth2.googleapis.com/token";
+const METADATA: &str = "169.254.169.254";
+/// Kept short, because the metadata address does not respond outside Google Cloud.
+const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A token is renewed this long before it expires, as in Go.
+const EARLY: Duration = Duration::from_secs(10);
+/// The metadata server issues a new token 4 minutes before expiry. Go requests it 15 seconds after that.
+const METADATA_EARLY: Duration = Duration::from_secs(225);
+/// The header that names the project billed for a request.
+const QUOTA_PROJECT: HeaderName = HeaderName::from_static("x-goog-user-project");
+
+/// Fetches and caches an access token.
+pub(crate) struct GoogleTokens {
+    credentials_file: String,
+    scope: &'static str,
+    client: Client,
+    /// The client for the metadata server, which bypasses proxies.
+    local: Client,
+    /// The client for federated AWS identities.
+    aws: Instance,
+    environment: Environment,
+    known: Leased<Headers>,
+}
+
+/// The headers that are added to each request.
+#[derive(Clone)]
+struct Headers {
+    authorization: HeaderValue,
+    quota_project: Option<HeaderValue>,
+}
+
+impl GoogleTokens {
+    /// Creates the token source without reading files or sending requests.
+    ///
+    /// # Errors
+    /// Fails if the HTTP client for the token server cannot be built.
+    pub(crate) fn new(config: &GoogleIamConfig, options: &ClientOptions) -> Result<Self, ConfigError> {
+        let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
+        let direct = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
+        let options =
+            ClientOptions { timeout: Some(token::TIMEOUT), round_robin_dns: false, ..options.clone() };
+        Ok(Self {
+            credentials_file: config.credentials_file.clone(),
+            scope: options.google_scope,
+            client: Client::new(&http, options.clone())?,
+            aws: Instance::new(&options)?,
+            local: Client::new(
+                &direct,
+                ClientOptions { connect_timeout: METADATA_CONNECT_TIMEOUT, ..options.clone() },
+            )?,
+            environment: options.environment,
+            known: Leased::new(),
+        })
+    }
+
+    /// Adds a valid token to a request.
+    ///
+    /// # Errors
+    /// Fails if no token can be obtained.
+    pub(crate) async fn authorize(&self, request: &mut Parts) -> Result<(), StepError> {
+        let headers = self.known.get(|_| true, || self.fetch()).await?;
+        request.headers.insert(AUTHORIZATION, headers.authorization);
+        request.headers.extend(headers.quota_project.map(|project| (QUOTA_PROJECT, project)));
+        Ok(())
+    }
+
+    async fn fetch(&self) -> Result<Lease<Headers>, StepError> {
+        let Some((argument, path)) = self.file() else {
+            let token = self.of_metadata().await?;
+            return Ok(self.lease(token, METADATA_EARLY, None));
+        };
+        let wrong = |cause: String| failed(WHO, format!("{argument}: {}: {cause}", path.display()));
+        let (_, content) = file::read(&path).map_err(|error| failed(WHO, format!("{argument}: {error}")))?;
+        let content: Value =
+            serde_json::from_str(&content).map_err(|error| wrong(format!("is not JSON: {error}")))?;
+        let token = self.of_file(&content, self.scope).await.map_err(|fault| match fault {
+            Fault::File(cause) => wrong(cause),
+            Fault::Step(error) => error,
+        })?;
+        Ok(self.lease(token, EARLY, content["quota_project_id"].as_str()))
+    }
+
+    fn lease(&self, token: Token, early: Duration, of_file: Option<&str>) -> Lease<Headers> {
+        let project =
+            self.environment.get("GOOGLE_CLOUD_QUOTA_PROJECT").or_else(|| of_file.map(str::to_owned));
+        let quota_project = project.and_then(|project| HeaderValue::try_from(project).ok());
+        Lease::new(Headers { authorization: token.header, quota_project }, token.lifetime, early)
+    }
+
+    /// Returns the setting that selects the credentials file, and its path. The `gcloud` file is used only if
+    /// it exists.
+    fn file(&self) -> Option<(&'static str, PathBuf)> {
+        if !self.credentials_file.is_empty() {
+            return Some(("credentials_file", PathBuf::from(&self.credentials_file)));
+        }
+        if let Some(path) = self.environment.get("GOOGLE_APPLICATION_CREDENTIALS") {
+            return Some(("GOOGLE_APPLICATION_CREDENTIALS", path.into()));
+        }
+        let home = self.environment.get("HOME")?;
+        let path = Path::new(&home).join(".config/gcloud/application_default_credentials.json");
+        path.exists().then_some(("application default credentials", path))
+    }
+
+    /// Fetches a token for the identity in a credentials file. The future is boxed because impersonation
+    /// credentials are nested.
+    fn of_file<'a>(
+        &'a self,
+        file: &'a Value,
+        scope: &'a str,
+    ) -> Pin<Box<dyn Future<Output = Result<Token, Fault>> + Send + 'a>> {
+        Box::pin(async move {
+            match file["type"].as_str().unwrap_or_default() {
+                "service_account" => self.of_service_account(file, scope).await,
+                "authorized_user" => self.of_user(file).await,
+                "external_account" => self.of_external(file, scope).await,
+                "impersonated_service_account" => self.of_impersonated(file, scope).await,
+                other => {
+                    let known = "service_account, authorized_user, external_account and impersonated_service_account are";
+                    Err(Fault::File(format!("credentials of the type {other:?} are not supported; {known}")))
+                }
+            }
+        })
+    }
+
+    /// Exchanges a JWT signed with the account's key for a token (RFC 7523 §2.1).
+    async fn of_service_account(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
+        let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
+        let account = jwt::Account {
+            email: needed(file, "client_email")?,
+            key: needed(file, "private_key")?,
+            key_id: field(file, "private_key_id"),
+        };
+        let assertion = account.assertion(url, scope, std::time::SystemTime::now())?;
+        let grant = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+        Ok(self.exchange(url, &[("grant_type", grant), ("assertion", &assertion)]).await?)
+    }
+
+    /// Exchanges a user's refresh token for an access token (RFC 6749 §6).
+    async fn of_user(&self, file: &Value) -> Result<Token, Fault> {
+        let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
+        let given = |name: &'static str| needed(file, name).map(|value| (name, value));
+        let fields = [
+            ("grant_type", "refresh_token"),
+            given("client_id")?,
+            given("client_secret")?,
+            given("refresh_token")?,
+        ];
+        Ok(self.exchange(url, &fields).await?)
+    }
+
+    async fn exchange(&self, url: &str, fields: &[(&str, &str)]) -> Result<Token, StepError> {
+        ask(&self.client, WHO, form(WHO, url, fields)?).await?.token()
+    }
+
+    async fn of_metadata(&self) -> Result<Token, StepError> {
+        let host = self.environment.get("GCE_METADATA_HOST").unwrap_or_else(|| METADATA.to_owned());
+        let scopes: String = url::form_urlencoded::byte_serialize(self.scope.as_bytes()).collect();
+        let url = format!(
+            "http://{host}/computeMetadata/v1/instance/service-accounts/default/token?scopes={scopes}"
+        );
+        let request: Request<Full<Bytes>> = Request::get(url)
+            .header("metadata-flavor", "Google")
+            .body(Full::default())
+            .map_err(|error| failed(WHO, error))?;
+        let answer = ask(&self.local, WHO, request).await.map_err(|error| {
+            let cause = error.cause.strip_prefix("google_iam: ").unwrap_or(&error.cause).to_owned();
+            failed(WHO, format!("no credentials file is named, and of the metadata server: {cause}"))
+        })?;
+        answer.token()
+    }
+}
+
+/// An error in the credentials file or in a request based on it.
+enum Fault {
+    File(String),
+    Step(StepError),
+}
+
+impl From<String> for Fault {
+    fn from(cause: String) -> Self {
+        Self::File(cause)
+    }
+}
+
+impl From<StepError> for Fault {
+    fn from(error: StepError) -> Self {
+        Self::Step(error)
+    }
+}
+
+fn needed<'a>(file: &'a Value, name: &str) -> Result<&'a str, String> {
+    field(file, name).ok_or_else(|| format!("has no {name}"))
+}
+
+fn field<'a>(file: &'a Value, name: &str) -> Option<&'a str> {
+    file[name].as_str().filter(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,171 @@
+//! Workload identity federation, which exchanges a subject token from another identity provider for a Google
+//! token (RFC 8693). An `external_account` file specifies the source of the subject token: a file, a URL or
+//! AWS.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use http::header::AUTHORIZATION;
+use http::{Method, Request};
+use http_body_util::Full;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use syntax::Secret;
+
+use super::{Fault, GoogleTokens, PLATFORM_SCOPE, WHO, field, needed};
+use crate::auth::aws::{Keys, Scope, host, sign};
+use crate::auth::credentials::basic;
+use crate::auth::token::{Token, ask, failed, form};
+use crate::error::StepError;
+use crate::file;
+
+const TOKEN_URL: &str = "https://sts.googleapis.com/v1/token";
+/// The response to this request identifies its signer. Google sends the request to verify the identity.
+const AWS_URL: &str = "https://sts.{region}.amazonaws.com?Action=GetCallerIdentity&Version=2011-06-15";
+/// The lifetime of a service account token if the file specifies none.
+const SECONDS: u64 = 3600;
+
+impl GoogleTokens {
+    pub(super) async fn of_external(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
+        let (audience, kind) = (needed(file, "audience")?, needed(file, "subject_token_type")?);
+        let account = field(file, "service_account_impersonation_url");
+        let subject = self.subject(&file["credential_source"], audience).await?;
+        let mut fields = vec![
+            ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
+            ("requested_token_type", "urn:ietf:params:oauth:token-type:access_token"),
+            ("audience", audience),
+            ("scope", if account.is_some() { PLATFORM_SCOPE } else { scope }),
+            ("subject_token_type", kind),
+            ("subject_token", subject.expose()),
+        ];
+        let (client, project) = (field(file, "client_id"), field(file, "workforce_pool_user_project"));
+        // The user project applies to workforce pools, and is redundant if a client ID is set.
+        let options =
+            project.filter(|_| client.is_none()).map(|project| json!({ "userProject": project }).to_string());
+        fields.extend(options.as_deref().map(|options| ("options", options)));
+        let mut request = form(WHO, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
+        if let Some(client) = client {
+            request
+                .headers_mut()
+                .insert(AUTHORIZATION, basic(client, field(file, "client_secret").unwrap_or_default()));
+        }
+        let token = ask(&self.client, WHO, request).await?.token()?;
+        let Some(url) = account else { return Ok(token) };
+        let seconds = file["service_account_impersonation"]["token_lifetime_seconds"]
+            .as_u64()
+            .filter(|seconds| *seconds > 0);
+        Ok(self.impersonate(url, token.header, &Value::Null, seconds.unwrap_or(SECONDS), scope).await?)
+    }
+
+    /// Obtains the subject token from the external provider.
+    async fn subject(&self, source: &Value, audience: &str) -> Result<Secret, Fault> {
+        if field(source, "environment_id").is_some_and(|id| id.starts_with("aws")) {
+            return Ok(self.signed_for_aws(source, audience).await?);
+        }
+        let text = if let Some(path) = field(source, "file") {
+            let (_, text) =
+                file::read(Path::new(path)).map_err(|error| format!("credential_source: {error}"))?;
+            text
+        } else if let Some(url) = field(source, "url") {
+            self.at_url(url, &source["headers"]).await?
+        } else {
+            return Err("credential_source has neither file, url nor an environment_id of AWS; programs (executable) are not run"
+                .to_owned()
+                .into());
+        };
+        let format = &source["format"];
+        match field(format, "type") {
+            None | Some("text") => Ok(Secret::new(text.trim())),
+            Some("json") => {
+                let name = needed(format, "subject_token_field_name")?;
+                let found: Value = serde_json::from_str(&text).unwrap_or_default();
+                Ok(Secret::new(
+                    field(&found, name)
+                        .ok_or_else(|| format!("what credential_source names has no {name}"))?,
+                ))
+            }
+            Some(other) => Err(format!("credential_source has the unknown format {other:?}").into()),
+        }
+    }
+
+    async fn at_url(&self, url: &str, headers: &Value) -> Result<String, StepError> {
+        let mut request = Request::get(url);
+        for (name, value) in headers.as_object().into_iter().flatten() {
+            request = request.header(name, value.as_str().unwrap_or_default());
+        }
+        let request = request
+            .body(Full::default())
+            .map_err(|error| failed(WHO, format!("credential_source: {error}")))?;
+        let answer = ask(&self.client, WHO, request).await?;
+        match answer.status.is_success() {
+            true => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
+            false => Err(failed(WHO, format!("the URL of credential_source answers {}", answer.status))),
+        }
+    }
+
+    /// Builds a signed AWS request in the format that Google expects ("Obtain short-lived tokens", AWS):
+    /// URL-encoded JSON with the URL, method and headers.
+    async fn signed_for_aws(&self, source: &Value, audience: &str) -> Result<Secret, StepError> {
+        let (keys, region) = self.of_aws(source).await.map_err(|error| {
+            let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
+            failed(WHO, format!("credential_source: {cause}"))
+        })?;
+        let url =
+            field(source, "regional_cred_verification_url").unwrap_or(AWS_URL).replace("{region}", &region);
+        let request = Request::builder()
+            .method(Method::POST)
+            .uri(&url)
+            .header("x-goog-cloud-target-resource", audience);
+        let (mut request, ()) = request
+            .body(())
+            .map_err(|error| failed(WHO, format!("credential_source: {error}")))?
+            .into_parts();
+        let scope = Scope { region: &region, service: "sts", at: Timestamp::now() };
+        sign(&mut request, &Bytes::new(), &keys, &scope).map_err(|cause| failed(WHO, cause))?;
+        let mut headers = vec![json!({ "key": "host", "value": host(&request.uri) })];
+        headers.extend(
+            request.headers.iter().map(|(name, value)| json!({ "key": name.as_str(), "value": String::from_utf8_lossy(value.as_bytes()) })),
+        );
+        let signed = json!({ "url": url, "method": "POST", "headers": headers }).to_string();
+        Ok(Secret::new(url::form_urlencoded::byte_serialize(signed.as_bytes()).collect::<String>()))
+    }
+
+    /// Returns the AWS keys and region from the environment, or else from the metadata URLs in the file.
+    async fn of_aws(&self, source: &Value) -> Result<(Keys, String), StepError> {
+        let variable = |name| self.environment.get(name);
+        let region = self.environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        let keys =
+            variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).map(|(id, secret)| Keys {
+                id,
+                secret: secret.as_str().into(),
+                session_token: variable("AWS_SESSION_TOKEN").map(|token| token.as_str().into()),
+            });
+        let token = match field(source, "imdsv2_session_token_url") {
+            Some(url) if keys.is_none() || region.is_none() => self.aws.token(url).await?,
+            _ => None,
+        };
+        let missing = |what: &str, name: &str| {
+            failed(WHO, format!("the environment has no AWS {what}, and the file no {name}"))
+        };
+        let keys = match keys {
+            Some(keys) => keys,
+            None => {
+                self.aws
+                    .of_role(field(source, "url").ok_or_else(|| missing("keys", "url"))?, token.as_ref())
+                    .await?
+                    .value
+            }
+        };
+        let region = match region {
+            Some(region) => region,
+            None => {
+                let url = field(source, "region_url").ok_or_else(|| missing("region", "region_url"))?;
+                let mut zone = self.aws.metadata(url, token.as_ref()).await?;
+                // The response is a zone such as `us-east-2b`. Strip its last letter to get the region.
+                zone.pop();
+                zone
+            }
+        };
+        Ok((keys, region))
+    }
+}

@@ -1,0 +1,31 @@
+//! The signed JWT assertion of a service account.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::json;
+
+/// The lifetime of an assertion in seconds, which is the maximum that Google accepts.
+const LIFETIME: u64 = 3600;
+/// Assertions are backdated by this many seconds to tolerate clock skew, as in Go's library.
+const BACKDATED: u64 = 10;
+
+/// A service account from a credentials file.
+pub(super) struct Account<'a> {
+    pub(super) email: &'a str,
+    /// The PEM-encoded private key.
+    pub(super) key: &'a str,
+    pub(super) key_id: Option<&'a str>,
+}
+
+impl Account<'_> {
+    /// Signs an assertion that requests `scope` from the token server at `audience`.
+    ///
+    /// # Errors
+    /// Fails if the key is unusable. The message does not contain the key.
+    pub(super) fn assertion(&self, audience: &str, scope: &str, now: SystemTime) -> Result<String, String> {
+        let issued =
+            now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()).saturating_sub(BACKDATED);
+        let claims = json!({ "iss": self.email, "scope": scope, "aud": audience, "iat": issued, "exp": issued + LIFETIME });
+        crate::auth::jwt::signed(self.key, self.key_id, &claims)
+    }
+}

@@ -1,0 +1,168 @@
+//! OAuth 2.0 tokens for client credentials (RFC 6749 §4.4) or an assertion (RFC 7523 §2.1). A token is
+//! fetched on first use and cached until shortly before it expires.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, Request, header};
+use http_body_util::Full;
+use serde_json::{Value, json};
+use syntax::Secret;
+use url::form_urlencoded::byte_serialize;
+
+use crate::auth::credentials::{SecretSource, basic};
+use crate::auth::token::{self, Token, ask, failed, form};
+use crate::client::lease::{Lease, Leased};
+use crate::client::{Client, ClientOptions};
+use crate::config::{Assertion, Further, HttpClientConfig, OAuth2Config};
+use crate::error::{ConfigError, StepError};
+
+const WHO: &str = "oauth2";
+/// A token is renewed this long before it expires, as in Go.
+const EARLY: Duration = Duration::from_secs(10);
+/// Token requests are rare, so idle connections are closed early, as in Prometheus.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The grant type for a JWT assertion.
+pub const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+/// The lifetime of an assertion in seconds, as in OpenTelemetry's `oauth2clientauthextension`.
+const ASSERTION_LIFETIME: i64 = 30 * 60;
+
+/// Fetches and caches an access token.
+pub(crate) struct TokenSource {
+    client: Client,
+    token_url: String,
+    client_id: String,
+    client_secret: SecretSource,
+    /// The request parameters other than the credentials.
+    parameters: Vec<(String, String)>,
+    assertion: Option<Assertion>,
+    /// How long before expiry a token is renewed.
+    early: Duration,
+    /// Whether the server requires the credentials in the body. Set when that works after the header was
+    /// rejected.
+    in_body: AtomicBool,
+    /// The cached header, and the secret that it was obtained with.
+    known: Leased<(HeaderValue, Secret)>,
+}
+
+impl TokenSource {
+    pub(crate) fn new(
+        config: &OAuth2Config,
+        further: &Further,
+        options: &ClientOptions,
+    ) -> Result<Self, ConfigError> {
+        let missing = || ConfigError::new("oauth2.token_url", "must be configured");
+        let url = config.token_url.0.as_ref().ok_or_else(missing)?;
+        let http = HttpClientConfig {
+            proxy: config.proxy.clone(),
+            tls_config: config.tls_config.clone(),
+            further: Further { system_roots_too: further.grant.system_roots_too, ..Further::default() },
+            ..HttpClientConfig::default()
+        };
+        let grant = &further.grant;
+        let (kind, file) = match grant.assertion {
+            Some(_) => (JWT_BEARER, "client_certificate_key_file"),
+            None => ("client_credentials", "oauth2.client_secret_file"),
+        };
+        let mut parameters = vec![("grant_type".to_owned(), kind.to_owned())];
+        if !config.scopes.is_empty() {
+            parameters.push(("scope".to_owned(), config.scopes.join(" ")));
+        }
+        // As in Go (`clientcredentials.go`), parameters can override `grant_type`, because servers reject
+        // duplicates.
+        parameters.retain(|(name, _)| !config.endpoint_params.contains_key(name));
+        parameters.extend(config.endpoint_params.clone());
+        for (name, values) in &grant.parameters {
+            parameters.retain(|(other, _)| other != name);
+            parameters.extend(values.iter().map(|value| (name.clone(), value.clone())));
+        }
+        let options = ClientOptions {
+            timeout: grant.timeout.or(Some(token::TIMEOUT)),
+            idle_timeout: IDLE_TIMEOUT,
+            max_idle_per_host: 1,
+            round_robin_dns: false,
+            ..options.clone()
+        };
+        let client = Client::new(&http, options).map_err(|error| ConfigError::new("oauth2", error))?;
+        Ok(Self {
+            client,
+            token_url: url.parsed().as_str().to_owned(),
+            client_id: config.client_id.clone(),
+            client_secret: SecretSource::new(&config.client_secret, file, &config.client_secret_file),
+            parameters,
+            assertion: grant.assertion.clone(),
+            early: grant.early,
+            in_body: AtomicBool::new(false),
+            known: Leased::new(),
+        })
+    }
+
+    /// Returns the `Authorization` header with a valid token that was obtained with the current secret.
+    pub(crate) async fn header(&self) -> Result<HeaderValue, StepError> {
+        let secret = self.client_secret.secret()?;
+        let fetch = || async {
+            let token = self.fetch(&secret).await?;
+            // Cap the margin so that a short-lived token is not refetched for every request.
+            let early = self.early.min(token.lifetime.unwrap_or_default() / 2).max(EARLY);
+            Ok(Lease::new((token.header, secret.clone()), token.lifetime, early))
+        };
+        self.known.get(|(_, of)| *of == secret, fetch).await.map(|(header, _)| header)
+    }
+
+    async fn fetch(&self, secret: &Secret) -> Result<Token, StepError> {
+        if let Some(assertion) = &self.assertion {
+            let signed = signed(assertion, secret)?;
+            let mut fields = self.fields();
+            fields.push(("assertion", &signed));
+            let request = form(WHO, &self.token_url, &fields)?;
+            return ask(&self.client, WHO, request).await?.token();
+        }
+        let in_body = self.in_body.load(Ordering::Relaxed);
+        let first = ask(&self.client, WHO, self.request(secret, in_body)?).await?.token();
+        if first.is_ok() || in_body {
+            return first;
+        }
+        let second = ask(&self.client, WHO, self.request(secret, true)?).await?.token();
+        if second.is_ok() {
+            self.in_body.store(true, Ordering::Relaxed);
+            return second;
+        }
+        first
+    }
+
+    fn fields(&self) -> Vec<(&str, &str)> {
+        self.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+
+    fn request(&self, secret: &Secret, in_body: bool) -> Result<Request<Full<Bytes>>, StepError> {
+        let mut fields = self.fields();
+        if in_body {
+            // As in Go: a parameter of that name is replaced.
+            fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
+            fields.extend([("client_id", self.client_id.as_str()), ("client_secret", secret.expose())]);
+        }
+        let mut request = form(WHO, &self.token_url, &fields)?;
+        if !in_body {
+            // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic
+            // authentication.
+            let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
+            request
+                .headers_mut()
+                .insert(header::AUTHORIZATION, basic(&encoded(&self.client_id), &encoded(secret.expose())));
+        }
+        Ok(request)
+    }
+}
+
+/// Signs a new assertion for each request, because servers reject a repeated ID.
+fn signed(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
+    let now = jiff::Timestamp::now().as_second();
+    let id = format!("{:032x}", rand::random::<u128>());
+    let own = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(now + ASSERTION_LIFETIME))];
+    let claims =
+        own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(assertion.claims.clone());
+    let claims = Value::Object(claims.collect());
+    crate::auth::jwt::signed_by(assertion.algorithm, key.expose(), assertion.key_id.as_deref(), &claims)
+        .map_err(|cause| failed(WHO, cause.replace("the private_key", "client_certificate_key")))
+}

@@ -1,0 +1,135 @@
+//! A client for JSON APIs.
+
+use std::time::Duration;
+
+use http::{HeaderName, Request, Uri};
+use serde_json::Value;
+use url::Url;
+
+use crate::client::headers::sensitive;
+use crate::{Answer, Client, HttpUrl, NoAnswer};
+
+/// The maximum number of pages per list, far more than any service returns.
+const MAX_PAGES: usize = 10_000;
+
+/// A JSON API at a base URL.
+#[derive(Clone)]
+pub struct Api {
+    /// The HTTP client.
+    pub client: Client,
+    /// The base URL.
+    pub url: HttpUrl,
+    /// Additional headers for every request.
+    pub headers: Vec<(HeaderName, String)>,
+}
+
+/// An error from an API request.
+#[derive(Debug, thiserror::Error)]
+pub enum Missing {
+    /// The request failed or was rejected.
+    #[error(transparent)]
+    NoAnswer(#[from] NoAnswer),
+    /// The request could not be built, or the response could not be used.
+    #[error("{0}")]
+    NoJson(String),
+}
+
+impl Api {
+    /// Appends `path` to the base URL, percent-encoding each segment.
+    #[must_use]
+    pub fn below(&self, path: &[&str], query: &str) -> Url {
+        let mut url = self.url.parsed().clone();
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments.pop_if_empty().extend(path);
+        }
+        url.set_query(Some(query).filter(|query| !query.is_empty()));
+        url
+    }
+
+    /// Fetches the JSON at `path` under the base URL. Each segment is percent-encoded.
+    ///
+    /// # Errors
+    /// Fails if the request fails or times out, or the response is not JSON.
+    pub async fn get(&self, path: &[&str], query: &str, limit: Duration) -> Result<Value, Missing> {
+        self.at(uri(&self.below(path, query))?, limit).await.map(|(_, value)| value)
+    }
+
+    /// Fetches all pages of a list. `next` returns the URL of the next page, given the current page's URL,
+    /// response and JSON. The timeout `limit` applies to each page.
+    ///
+    /// # Errors
+    /// Fails if any page fails, because a partial list would remove the missing items. Also fails if the next
+    /// page is on another host, which must not receive the credentials.
+    pub async fn pages(
+        &self,
+        first: Url,
+        limit: Duration,
+        next: impl Fn(&Url, &Answer, &Value) -> Option<Url>,
+    ) -> Result<Vec<Value>, Missing> {
+        let (mut url, mut pages) = (first, Vec::new());
+        while pages.len() < MAX_PAGES {
+            let (answer, page) = self.at(uri(&url)?, limit).await?;
+            let following = next(&url, &answer, &page);
+            pages.push(page);
+            match following {
+                None => return Ok(pages),
+                Some(next) if next.host() == url.host() => {
+                    // Keep the scheme and port, because a service behind a proxy may not know its external
+                    // ones.
+                    url.set_path(next.path());
+                    url.set_query(next.query());
+                }
+                Some(next) => {
+                    let host = next.host_str().unwrap_or_default();
+                    return Err(Missing::NoJson(format!("{}: the next page is at {host}", url.path())));
+                }
+            }
+        }
+        Err(Missing::NoJson(format!("{}: more than {MAX_PAGES} pages", url.path())))
+    }
+
+    /// Fetches an absolute URL and returns the response with its parsed JSON.
+    ///
+    /// # Errors
+    /// Fails if the request fails or times out, or the response is not JSON.
+    pub async fn at(&self, url: Uri, limit: Duration) -> Result<(Answer, Value), Missing> {
+        let path = url.path().to_owned();
+        let mut request = Request::new(Default::default());
+        *request.uri_mut() = url;
+        for (name, value) in &self.headers {
+            // These are usually tokens. Marking them as sensitive removes them from redirects to other hosts.
+            let value = sensitive(value)
+                .ok_or_else(|| Missing::NoJson(format!("the header {name} can't have its value")))?;
+            request.headers_mut().insert(name, value);
+        }
+        let answer = self.client.ask(request, limit).await?;
+        let value = serde_json::from_slice(&answer.body);
+        let value = value.map_err(|error| Missing::NoJson(format!("{path}: no JSON: {error}")))?;
+        Ok((answer, value))
+    }
+}
+
+fn uri(url: &Url) -> Result<Uri, Missing> {
+    url.as_str().parse().map_err(|_| Missing::NoJson(format!("{} is no path", url.path())))
+}
+
+/// Returns the URL with a query parameter added or replaced.
+#[must_use]
+pub fn with_parameter(url: &Url, name: &str, value: &str) -> Url {
+    let kept: Vec<(String, String)> =
+        url.query_pairs().into_owned().filter(|(other, _)| other != name).collect();
+    let mut url = url.clone();
+    url.query_pairs_mut().clear().extend_pairs(kept).append_pair(name, value);
+    url
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parameter_takes_the_place_of_the_one_before() {
+        let url: Url = "http://a/b?page=1&per_page=50".parse().unwrap();
+        assert_eq!(with_parameter(&url, "page", "2&").as_str(), "http://a/b?per_page=50&page=2%26");
+    }
+}

@@ -1,0 +1,143 @@
+//! Reads and decodes response bodies into memory. The size limit applies to the decoded data, however small
+//! the compressed body is.
+
+use std::error::Error as StdError;
+
+use bytes::Bytes;
+use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, Response};
+use http_body::Body;
+use http_body_util::BodyExt;
+
+use crate::compression::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
+use crate::error::chain;
+
+/// An error from reading a body.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BodyError {
+    /// The decoded or encoded body exceeds the caller's limit.
+    #[error("the body is larger than {limit} bytes")]
+    TooLarge {
+        /// The limit in bytes.
+        limit: usize,
+    },
+    /// `Content-Encoding` is not `gzip`, `deflate` or `zstd`.
+    #[error("unsupported content encoding {0:?}")]
+    Encoding(Box<str>),
+    /// The body cannot be decoded.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    /// The connection failed before the end of the body.
+    #[error("the body broke off: {0}")]
+    Broken(String),
+}
+
+/// How far an encoded body may exceed the limit, to allow for headers, checksums and incompressible data.
+const WIRE_SLACK: usize = 64 << 10;
+/// The maximum allocation based on `Content-Length` alone.
+const MAX_RESERVED: usize = 1 << 20;
+/// Compressed data is decoded in chunks of this size, and the task can yield between chunks.
+const PIECE: usize = 8 << 10;
+
+/// Reads the body of `response`, up to `limit` bytes after decoding. Supports `gzip`, `deflate` and `zstd`.
+///
+/// # Errors
+/// Fails if the body is too large, cannot be decoded or is truncated.
+pub async fn read_body<B>(response: Response<B>, limit: usize) -> Result<Bytes, BodyError>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: StdError + 'static,
+{
+    let (head, mut body) = response.into_parts();
+    let encoding = Encoding::of(&head.headers).map_err(BodyError::Encoding)?;
+    let mut sink = Sink { data: Vec::new(), limit };
+    if encoding == Encoding::Identity {
+        sink.declare(&head.headers)?;
+        while let Some(data) = next(&mut body).await? {
+            sink.write(&data)?;
+        }
+        return Ok(sink.data.into());
+    }
+    let mut decoder = Decoder::new(encoding);
+    let mut output = vec![0; OUTPUT_BUFFER];
+    // Corrupt data may never produce output, so the encoded size is limited too.
+    let mut on_wire = 0_usize;
+    while let Some(data) = next(&mut body).await? {
+        on_wire = on_wire.saturating_add(data.len());
+        if on_wire > limit.saturating_add(WIRE_SLACK) {
+            return Err(BodyError::TooLarge { limit });
+        }
+        for piece in data.chunks(PIECE) {
+            decoder.feed(piece, &mut output, |decoded| sink.write(decoded))?;
+            tokio::task::consume_budget().await;
+        }
+    }
+    if on_wire > 0 {
+        decoder.finish()?; // an empty body is accepted with any encoding
+    }
+    Ok(sink.data.into())
+}
+
+/// Returns the next data frame.
+async fn next<B>(body: &mut B) -> Result<Option<Bytes>, BodyError>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: StdError + 'static,
+{
+    while let Some(frame) = body.frame().await {
+        if let Ok(data) = frame.map_err(|error| BodyError::Broken(chain(&error)))?.into_data() {
+            return Ok(Some(data));
+        }
+    }
+    Ok(None)
+}
+
+/// Discards the rest of a body so that its connection can be reused. If more than `at_most` bytes remain, the
+/// connection is given up instead.
+pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, at_most: u64) {
+    if body.size_hint().lower() > at_most {
+        return;
+    }
+    let mut left = at_most;
+    while let Some(Ok(frame)) = body.frame().await {
+        let len = frame.data_ref().map_or(0, |data| data.len() as u64);
+        let Some(still) = left.checked_sub(len) else { return };
+        left = still;
+    }
+}
+
+/// A buffer with a size limit.
+struct Sink {
+    data: Vec<u8>,
+    limit: usize,
+}
+
+impl Sink {
+    /// Checks `Content-Length` against the limit. Preallocation is capped, because the declared data may
+    /// never arrive.
+    fn declare(&mut self, headers: &HeaderMap) -> Result<(), BodyError> {
+        let declared = headers
+            .get(CONTENT_LENGTH)
+            .and_then(|value| value.to_str().ok()?.parse::<usize>().ok())
+            .unwrap_or_default();
+        if declared > self.limit {
+            return Err(BodyError::TooLarge { limit: self.limit });
+        }
+        self.data.reserve_exact(declared.min(MAX_RESERVED));
+        Ok(())
+    }
+
+    fn write(&mut self, data: &[u8]) -> Result<(), BodyError> {
+        if data.len() > self.limit - self.data.len() {
+            return Err(BodyError::TooLarge { limit: self.limit });
+        }
+        let needed = self.data.len() + data.len();
+        if needed > self.data.capacity() {
+            // Double the capacity like `Vec`, but never beyond the limit.
+            let capacity = needed.max(self.data.capacity().saturating_mul(2)).min(self.limit);
+            self.data.reserve_exact(capacity - self.data.len());
+        }
+        self.data.extend_from_slice(data);
+        Ok(())
+    }
+}

@@ -1,0 +1,316 @@
+//! Opens connections in separate steps (DNS, TCP, proxy and TLS), so that errors can name the step that
+//! failed.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use http::Uri;
+use rand::seq::IndexedRandom;
+use rustls::ClientConfig;
+use rustls_pki_types::ServerName;
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::client::dial::dial;
+use crate::client::liveness::Liveness;
+use crate::client::own::InternalAddress;
+use crate::client::proxy::{Kind, Proxy, Route, socks5, tunnel};
+use crate::client::resolve::Resolver;
+use crate::client::stream::{Io, Open, Stream};
+use crate::error::{Step, StepError};
+use crate::tls::{TlsSource, explain};
+
+/// Opens connections. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Connector(pub(crate) Arc<Parts>);
+
+/// The settings and shared state of a connector.
+pub(crate) struct Parts {
+    pub(crate) tls: TlsSource,
+    pub(crate) proxy: Option<Proxy>,
+    /// The Unix socket for all connections, if one is set.
+    pub(crate) socket: Option<PathBuf>,
+    /// Whether HTTP/2 is used without TLS.
+    pub(crate) is_http2: bool,
+    /// The combined timeout for the DNS lookup, connecting and handshakes.
+    pub(crate) timeout: Duration,
+    /// The settings of TCP keepalive, if it is enabled.
+    pub(crate) liveness: Option<Liveness>,
+    pub(crate) internal: Option<InternalAddress>,
+    /// Whether each connection uses a randomly chosen address of the host.
+    pub(crate) round_robin_dns: bool,
+    pub(crate) resolver: Arc<Resolver>,
+    pub(crate) open: Open,
+}
+
+impl Connector {
+    /// Opens a connection for requests to `uri`.
+    ///
+    /// # Errors
+    /// Returns the step that failed, or a timeout.
+    pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, StepError> {
+        let (timeout, deadline) = (self.0.timeout, Instant::now() + self.0.timeout);
+        tokio::time::timeout_at(deadline, self.0.open(uri, deadline)).await.unwrap_or_else(|_| {
+            Err(StepError::new(Step::Connect, format!("no connection within {timeout:?}")))
+        })
+    }
+}
+
+impl Parts {
+    /// The proxy for a request to `uri`.
+    pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
+        self.proxy.as_ref().filter(|_| self.socket.is_none()).map_or(Ok(None), |proxy| proxy.route(uri))
+    }
+
+    async fn open(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
+        let is_tls = uri.scheme_str() == Some("https");
+        let (host, port) = host_and_port(uri)?;
+        let host = &*host;
+        let route = self.route(uri)?;
+        let io: Box<dyn Io> =
+            match (&self.socket, &route) {
+                (Some(path), _) => Box::new(UnixStream::connect(path).await.map_err(|error| {
+                    StepError::new(Step::Connect, format!("{}: {error}", path.display()))
+                })?),
+                (None, None) => Box::new(self.dial(host, port, deadline).await?),
+                (None, Some(route)) => self.through(route, is_tls, host, port, deadline).await?,
+            };
+        if !is_tls {
+            let is_proxied = route.is_some_and(|route| route.kind != Kind::Socks5);
+            return Ok(Stream::new(io, is_proxied, self.is_http2, self.open.clone()));
+        }
+        let io = self.handshake(io, host, self.tls_config()?).await?;
+        let is_http2 = io.get_ref().1.alpn_protocol() == Some(b"h2");
+        Ok(Stream::new(Box::new(io), false, is_http2, self.open.clone()))
+    }
+
+    /// Connects to the proxy and, if needed, opens a tunnel to the host.
+    async fn through(
+        &self,
+        route: &Route,
+        is_tls: bool,
+        host: &str,
+        port: u16,
+        deadline: Instant,
+    ) -> Result<Box<dyn Io>, StepError> {
+        let failed = |cause| StepError::new(Step::Proxy, cause);
+        let of_proxy = |error: StepError| {
+            StepError::new(error.step, format!("proxy {}:{}: {}", route.host, route.port, error.cause))
+        };
+        let io = self.dial(&route.host, route.port, deadline).await.map_err(of_proxy)?;
+        let mut io: Box<dyn Io> = match route.kind {
+            Kind::Http | Kind::Socks5 => Box::new(io),
+            Kind::Https => {
+                // Requests to the proxy always use HTTP/1.1.
+                let mut config = ClientConfig::clone(&*self.tls_config()?);
+                config.alpn_protocols = vec![b"http/1.1".to_vec()];
+                Box::new(self.handshake(io, &route.host, Arc::new(config)).await.map_err(of_proxy)?)
+            }
+        };
+        match &self.proxy {
+            _ if route.kind == Kind::Socks5 => {
+                socks5::connect(&mut io, route.login.as_ref(), host, port).await.map_err(failed)?
+            }
+            Some(proxy) if is_tls => {
+                tunnel::connect(&mut io, route, proxy.connect_headers(), host, port).await.map_err(failed)?
+            }
+            _ => {}
+        }
+        Ok(io)
+    }
+
+    pub(crate) fn tls_config(&self) -> Result<Arc<ClientConfig>, StepError> {
+        self.tls.current().map(|material| material.config).map_err(|error| StepError::new(Step::Tls, error))
+    }
+
+    /// Performs the TLS handshake with `host` or the configured server name. As in Go, a configured name also
+    /// applies to a proxy's certificate.
+    pub(crate) async fn handshake<I: Io>(
+        &self,
+        io: I,
+        host: &str,
+        config: Arc<ClientConfig>,
+    ) -> Result<TlsStream<I>, StepError> {
+        let name = match self.tls.server_name() {
+            Some(name) => name.clone(),
+            None => ServerName::try_from(without_zone(host).to_owned())
+                .map_err(|error| StepError::new(Step::Tls, format!("{host:?}: {error}")))?,
+        };
+        TlsConnector::from(config)
+            .connect(name, io)
+            .await
+            .map_err(|error| StepError::new(Step::Tls, explain(&error)))
+    }
+
+    pub(crate) async fn dial(
+        &self,
+        host: &str,
+        port: u16,
+        deadline: Instant,
+    ) -> Result<TcpStream, StepError> {
+        let socket = self.resolve_and_dial(host, port, deadline).await?;
+        if let Some(Err(error)) = self.liveness.map(|liveness| liveness.apply(&socket)) {
+            // Some sandboxes lack these socket options. The connection works without them.
+            tracing::debug!(%error, "cannot enable TCP keepalive");
+        }
+        Ok(socket)
+    }
+
+    async fn resolve_and_dial(
+        &self,
+        host: &str,
+        port: u16,
+        deadline: Instant,
+    ) -> Result<TcpStream, StepError> {
+        if let Some(own) = self.internal.as_ref().filter(|own| own.is(host, port)) {
+            return dial(&[own.dial], deadline).await.inspect(|stream| own.own.opened(stream));
+        }
+        if STAYS_HERE.load(Ordering::Relaxed) && !is_here(host) {
+            return Err(StepError::new(Step::Connect, format!("{host} is another machine")));
+        }
+        let unknown = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
+        if host.contains('%') {
+            // This is an IPv6 address with a zone, which only the system resolver can map to an interface
+            // index.
+            let addresses: Vec<_> =
+                tokio::net::lookup_host((host, port)).await.map_err(|error| unknown(&error))?.collect();
+            return dial(&addresses, deadline).await;
+        }
+        let found = self.resolver.resolve(host).await.map_err(|error| unknown(&error))?;
+        let mut addresses: Vec<SocketAddr> =
+            found.iter().map(|address| SocketAddr::new(*address, port)).collect();
+        if self.round_robin_dns {
+            addresses = addresses.choose(&mut rand::rng()).copied().into_iter().collect();
+        }
+        dial(&addresses, deadline).await.inspect_err(|_| self.resolver.forget(host))
+    }
+}
+
+/// Whether connections are restricted to loopback.
+static STAYS_HERE: AtomicBool = AtomicBool::new(false);
+
+/// Makes all further connections to other machines fail. For tests that run configurations with the addresses
+/// of real services.
+pub fn stay_here() {
+    STAYS_HERE.store(true, Ordering::Relaxed);
+}
+
+fn is_here(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+/// Returns the host and port of a URL. An IPv6 address loses its brackets, and its zone is in the system's
+/// notation (`fe80::1%eth0`).
+fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
+    let host = uri
+        .host()
+        .filter(|host| !host.is_empty())
+        .ok_or_else(|| StepError::new(Step::Request, "the URL has no host"))?;
+    let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    // RFC 6874 encodes `%` as `%25` in URLs, but users also write it unencoded.
+    let host = if host.contains("%25") { host.replacen("%25", "%", 1).into() } else { host.into() };
+    Ok((host, port))
+}
+
+pub(crate) fn without_zone(host: &str) -> &str {
+    host.split_once('%').map_or(host, |(address, _)| address)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+    use std::sync::atomic::AtomicUsize;
+
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::config::TlsConfig;
+
+    /// Sets up a host with two addresses and listens on those selected by `answering`. Returns the connector
+    /// parts, the port and the listeners.
+    async fn host(answering: [bool; 2], round_robin_dns: bool) -> (Parts, u16, [Option<TcpListener>; 2]) {
+        let ips: [IpAddr; 2] = [[127, 0, 0, 1].into(), [127, 0, 0, 2].into()];
+        let first = TcpListener::bind((ips[0], 0)).await.unwrap();
+        let port = first.local_addr().unwrap().port();
+        let second = TcpListener::bind((ips[1], port)).await.unwrap();
+        let parts = Parts {
+            tls: TlsSource::new(&TlsConfig::default(), false).unwrap(),
+            proxy: None,
+            socket: None,
+            is_http2: false,
+            timeout: Duration::from_secs(30),
+            liveness: None,
+            internal: None,
+            round_robin_dns,
+            resolver: Arc::new(Resolver::new(move |_| Box::pin(async move { Ok(ips.to_vec()) }))),
+            open: Open::new(0),
+        };
+        (parts, port, [Some(first).filter(|_| answering[0]), Some(second).filter(|_| answering[1])])
+    }
+
+    /// Connects repeatedly and returns which addresses accepted a connection.
+    async fn taken(parts: &Parts, port: u16) -> [bool; 2] {
+        let mut taken = [false; 2];
+        for _ in 0..40 {
+            let io = parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap();
+            taken[usize::from(io.peer_addr().unwrap().ip() != IpAddr::from([127, 0, 0, 1]))] = true;
+        }
+        taken
+    }
+
+    #[tokio::test]
+    async fn the_first_address_that_answers_is_taken() {
+        let (parts, port, _listeners) = host([true, true], false).await;
+        assert_eq!(taken(&parts, port).await, [true, false]);
+        let (parts, port, _listeners) = host([false, true], false).await;
+        assert_eq!(taken(&parts, port).await, [false, true]);
+    }
+
+    #[tokio::test]
+    async fn liveness_enables_tcp_keepalive() {
+        use rustix::net::sockopt::{socket_keepalive, tcp_keepcnt, tcp_keepidle, tcp_keepintvl};
+
+        let (parts, port, _listeners) = host([true, false], false).await;
+        let deadline = Instant::now() + parts.timeout;
+        assert!(!socket_keepalive(parts.dial("h.example", port, deadline).await.unwrap()).unwrap());
+        let liveness = Liveness { idle: Duration::from_secs(20), timeout: Duration::from_secs(9) };
+        let parts = Parts { liveness: Some(liveness), ..parts };
+        let socket = parts.dial("h.example", port, deadline).await.unwrap();
+        assert!(socket_keepalive(&socket).unwrap());
+        assert_eq!(tcp_keepidle(&socket).unwrap(), liveness.idle);
+        assert_eq!(tcp_keepintvl(&socket).unwrap() * tcp_keepcnt(&socket).unwrap(), liveness.timeout);
+    }
+
+    #[tokio::test]
+    async fn with_round_robin_every_address_has_its_turn() {
+        let (parts, port, _listeners) = host([true, true], true).await;
+        assert_eq!(taken(&parts, port).await, [true, true]);
+    }
+
+    #[tokio::test]
+    async fn names_that_do_not_answer_are_looked_up_again() {
+        let (parts, port, _listeners) = host([false, false], false).await;
+        let asked = Arc::new(AtomicUsize::new(0));
+        let count = asked.clone();
+        let resolver = Resolver::new(move |_| {
+            count.fetch_add(1, Ordering::SeqCst);
+            Box::pin(async { Ok(vec![[127, 0, 0, 1].into()]) })
+        });
+        let parts = Parts { resolver: Arc::new(resolver), ..parts };
+        for _ in 0..2 {
+            assert_eq!(
+                parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap_err().step,
+                Step::Connect
+            );
+        }
+        assert_eq!(asked.load(Ordering::SeqCst), 2);
+    }
+}

@@ -1,0 +1,132 @@
+//! HTTP/2 connections. Each multiplexes as many requests as its server allows. Additional requests need
+//! another connection.
+
+use std::error::Error as StdError;
+use std::future::{Future as _, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::client::conn::http2::{Builder, Connection, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use parking_lot::Mutex;
+
+use crate::client::connection::Unanswered;
+use crate::client::liveness::Liveness;
+use crate::client::stream::Stream;
+
+type Driver = Connection<Stream, Full<Bytes>, TokioExecutor>;
+
+/// A connection. Cloning shares it.
+#[derive(Clone)]
+pub(crate) struct Http2 {
+    sender: SendRequest<Full<Bytes>>,
+    /// The connection driver, which tracks the server's stream limit. `None` once the connection has ended.
+    driver: Arc<Mutex<Option<Driver>>>,
+    running: Arc<AtomicUsize>,
+}
+
+/// A request's stream slot on a connection, released on drop.
+pub(crate) struct Running(Arc<AtomicUsize>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Http2 {
+    /// Performs the HTTP/2 handshake. `max_head` limits the size of response headers.
+    pub(crate) async fn new(stream: Stream, max_head: usize, pings: Liveness) -> hyper::Result<Self> {
+        let (sender, driver) = Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(pings.idle)
+            .keep_alive_timeout(pings.timeout)
+            .keep_alive_while_idle(true)
+            .initial_max_send_streams(1_usize)
+            .max_header_list_size(u32::try_from(max_head).unwrap_or(u32::MAX))
+            .handshake(stream)
+            .await?;
+        let driver = Arc::new(Mutex::new(Some(driver)));
+        tokio::spawn(drive(driver.clone()));
+        Ok(Self { sender, driver, running: Arc::default() })
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    /// Whether the server allows another concurrent request. Until its settings arrive the limit is one,
+    /// because the server might reject more.
+    pub(crate) fn has_room(&self) -> bool {
+        let allowed = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
+        !self.is_closed() && self.running.load(Ordering::Relaxed) < allowed
+    }
+
+    /// Reserves a stream slot even if none is free. In that case, the request waits for another one to
+    /// finish.
+    pub(crate) fn entered(self) -> (Self, Running) {
+        self.running.fetch_add(1, Ordering::Relaxed);
+        let place = Running(self.running.clone());
+        (self, place)
+    }
+
+    /// Sends a request and waits for the response head. `is_reused` is true if the connection has served
+    /// earlier requests.
+    pub(crate) async fn exchange(
+        mut self,
+        request: Request<Full<Bytes>>,
+        is_reused: bool,
+    ) -> Result<Response<Incoming>, Unanswered> {
+        self.sender.try_send_request(request).await.map_err(|mut failed| {
+            let is_unsent = failed.take_message().is_some();
+            let error = failed.into_error();
+            Unanswered { is_refused: is_unsent || is_refused(&error, is_reused), is_unsent, error }
+        })
+    }
+}
+
+/// Drives a connection until it fails or all senders and responses are dropped. Errors are delivered to the
+/// pending responses.
+async fn drive(driver: Arc<Mutex<Option<Driver>>>) {
+    poll_fn(|context| {
+        let mut driver = driver.lock();
+        let polled =
+            driver.as_mut().map_or(Poll::Ready(()), |driver| Pin::new(driver).poll(context).map(drop));
+        if polled.is_ready() {
+            *driver = None; // senders now see the connection as closed
+        }
+        polled
+    })
+    .await;
+}
+
+/// Whether the server reported that it did not process the request.
+///
+/// This is the case after `REFUSED_STREAM`, or after a GOAWAY for an earlier stream, which h2 reports only to
+/// later streams. As in Go (golang/go#47635), `PROTOCOL_ERROR` also counts, because servers use it for
+/// requests that raced with the settings that forbid them. A GOAWAY with an error on the first request does
+/// not count, because a retry would fail in the same way.
+fn is_refused(error: &hyper::Error, is_reused: bool) -> bool {
+    use h2::Reason;
+    // The request was still waiting for a stream when the connection closed.
+    if error.is_user() {
+        return true;
+    }
+    let Some(cause) =
+        error.source().and_then(|cause| cause.downcast_ref::<h2::Error>()).filter(|cause| cause.is_remote())
+    else {
+        return false;
+    };
+    let reason = cause.reason().unwrap_or(Reason::NO_ERROR);
+    if cause.is_go_away() {
+        is_reused || reason == Reason::NO_ERROR
+    } else {
+        matches!(reason, Reason::REFUSED_STREAM | Reason::PROTOCOL_ERROR)
+    }
+}

@@ -1,0 +1,367 @@
+//! The connection pool. It limits the number and age of idle connections, and replaces connections when the
+//! TLS files change.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::error::Error as StdError;
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::HOST;
+use http::uri::{Authority, PathAndQuery};
+use http::{HeaderValue, Method, Request, Response, Uri, Version};
+use http_body_util::Full;
+use parking_lot::Mutex;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+use crate::client::ClientOptions;
+use crate::client::connect::Connector;
+use crate::client::connection::{AnswerBody, Http1, Unanswered};
+use crate::client::http2::{Http2, Running};
+use crate::client::stream::Stream;
+use crate::error::{Step, StepError, chain};
+
+/// How often the pool removes connections that have timed out or were closed by the server.
+const SWEEP_EVERY: Duration = Duration::from_secs(30);
+
+/// The connections of a client.
+pub(crate) struct Pool {
+    connector: Connector,
+    options: ClientOptions,
+    kept: Arc<Kept>,
+}
+
+/// The pool key: whether TLS is used, and the host and port.
+type Peer = (bool, Authority);
+
+/// The connections that are available for reuse.
+struct Kept {
+    max_idle_per_host: usize,
+    idle_timeout: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The generation of the TLS files that the connections were opened with.
+    generation: u64,
+    /// The idle HTTP/1.1 connections of each peer, with the most recently used last.
+    http1: HashMap<Peer, Vec<Idle>>,
+    /// The HTTP/2 connections of each peer. The first one with capacity is used, so surplus connections
+    /// become idle.
+    http2: HashMap<Peer, Vec<Shared>>,
+    /// Whether the sweeper task is running.
+    is_swept: bool,
+    sweeper: Option<AbortHandle>,
+}
+
+struct Idle {
+    stream: Stream,
+    since: Instant,
+}
+
+/// An HTTP/2 connection, which serves many requests to its peer.
+struct Shared {
+    connection: Http2,
+    used: Instant,
+}
+
+/// The pool entry that a connection is returned to.
+pub(crate) struct Place {
+    peer: Peer,
+    generation: u64,
+    kept: Weak<Kept>,
+    /// Whether to close the connection instead, because keep-alive is disabled or too many are open.
+    is_surplus: bool,
+}
+
+/// A request failed.
+pub(crate) struct Failure {
+    pub(crate) error: StepError,
+    /// Whether a retry is safe because a reused connection was closed and the request was read-only or
+    /// unsent.
+    pub(crate) is_stale: bool,
+    /// Whether a retry is safe because the server did not process the request. The retry may be rejected too.
+    pub(crate) is_refused: bool,
+}
+
+impl From<StepError> for Failure {
+    fn from(error: StepError) -> Self {
+        Self { error, is_stale: false, is_refused: false }
+    }
+}
+
+enum Taken {
+    Http1(Stream),
+    Http2(Http2, Running),
+}
+
+impl Pool {
+    pub(crate) fn new(connector: Connector, options: ClientOptions) -> Self {
+        let (max_idle_per_host, idle_timeout) = (options.max_idle_per_host, options.idle_timeout);
+        let kept = Kept { max_idle_per_host, idle_timeout, state: Mutex::default() };
+        Self { connector, options, kept: Arc::new(kept) }
+    }
+
+    /// Sends a request on a pooled or new connection. `uses_tls` is true if the connection to the server or
+    /// to a proxy uses TLS.
+    pub(crate) async fn send(
+        &self,
+        mut request: Request<Full<Bytes>>,
+        uses_tls: bool,
+    ) -> Result<Response<AnswerBody>, Failure> {
+        let uri = request.uri();
+        let Some(authority) = uri.authority() else {
+            return Err(StepError::new(Step::Request, "the URL has no host").into());
+        };
+        let peer = (uri.scheme_str() == Some("https"), authority.clone());
+        let generation = self.generation(uses_tls)?;
+        let (taken, is_reused) = match self.kept.take(&peer) {
+            Some(taken) => (taken, true),
+            None => (self.open(uri, &peer, generation).await?, false),
+        };
+        let only_reads =
+            matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
+        let failed = |Unanswered { error, is_unsent, is_refused }| {
+            let is_stale = is_reused && (is_unsent || only_reads && is_closed(&error));
+            Failure { is_stale, is_refused, error: StepError::new(Step::Exchange, chain(&error)) }
+        };
+        match taken {
+            Taken::Http1(stream) => {
+                address(&mut request, stream.is_proxied());
+                let mut connection = Http1::new(stream, self.max_buffer()).await.map_err(connect_error)?;
+                let response = connection.exchange(request).await.map_err(failed)?;
+                let is_surplus = !self.options.keep_alive || self.connector.0.open.is_too_many();
+                let place = Place { peer, generation, kept: Arc::downgrade(&self.kept), is_surplus };
+                Ok(response.map(|body| AnswerBody::new(body, connection, place)))
+            }
+            Taken::Http2(connection, place) => {
+                address_for_http2(&mut request);
+                let response = connection.exchange(request, is_reused).await.map_err(failed)?;
+                Ok(response.map(|body| AnswerBody::of_http2(body, place)))
+            }
+        }
+    }
+
+    /// Returns the current generation of the TLS files, checking for changes if `uses_tls` is true.
+    /// Connections of older generations close when their requests finish.
+    fn generation(&self, uses_tls: bool) -> Result<u64, StepError> {
+        if uses_tls {
+            let material =
+                self.connector.0.tls.current().map_err(|error| StepError::new(Step::Tls, error))?;
+            return Ok(self.kept.renew(material.generation));
+        }
+        Ok(self.kept.state.lock().generation)
+    }
+
+    /// Returns the size limit of a response head, which is at least hyper's minimum.
+    fn max_buffer(&self) -> usize {
+        self.options.max_buffer.max(8 << 10)
+    }
+
+    /// Opens a new connection.
+    async fn open(&self, uri: &Uri, peer: &Peer, generation: u64) -> Result<Taken, StepError> {
+        let stream = self.connector.connect(uri).await?;
+        if !stream.is_http2() {
+            return Ok(Taken::Http1(stream));
+        }
+        let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
+        let own = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
+        let is_kept = self.options.keep_alive && !self.connector.0.open.is_too_many();
+        let (connection, place) =
+            if is_kept { self.kept.share(peer, own, generation) } else { own.entered() };
+        Ok(Taken::Http2(connection, place))
+    }
+}
+
+fn connect_error(error: hyper::Error) -> StepError {
+    StepError::new(Step::Connect, chain(&error))
+}
+
+impl State {
+    /// Reserves a stream slot on an HTTP/2 connection to `peer`, if one has capacity.
+    fn enter(&mut self, peer: &Peer) -> Option<(Http2, Running)> {
+        let free = self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_room())?;
+        free.used = Instant::now();
+        Some(free.connection.clone().entered())
+    }
+}
+
+impl Kept {
+    /// Takes an available connection to `peer`.
+    fn take(&self, peer: &Peer) -> Option<Taken> {
+        loop {
+            let mut idle = {
+                let mut state = self.state.lock();
+                if let Some((connection, place)) = state.enter(peer) {
+                    return Some(Taken::Http2(connection, place));
+                }
+                state.http1.get_mut(peer)?.pop()?
+            };
+            if idle.since.elapsed() < self.idle_timeout && idle.stream.is_quiet() {
+                return Some(Taken::Http1(idle.stream));
+            }
+        }
+    }
+
+    /// Drops the connections that use an older generation of the TLS files, and returns the current
+    /// generation.
+    fn renew(&self, generation: u64) -> u64 {
+        let mut state = self.state.lock();
+        if state.generation < generation {
+            (state.generation, state.http1, state.http2) = (generation, HashMap::new(), HashMap::new());
+        }
+        state.generation
+    }
+
+    /// Adds an HTTP/2 connection to the pool, unless another one has capacity. Returns the connection to use.
+    fn share(self: &Arc<Self>, peer: &Peer, own: Http2, generation: u64) -> (Http2, Running) {
+        let mut state = self.state.lock();
+        if state.generation != generation {
+            return own.entered();
+        }
+        if let Some(entered) = state.enter(peer) {
+            return entered;
+        }
+        state
+            .http2
+            .entry(peer.clone())
+            .or_default()
+            .push(Shared { connection: own.clone(), used: Instant::now() });
+        self.see_to_sweeping(&mut state);
+        own.entered()
+    }
+
+    fn give_back(self: &Arc<Self>, peer: Peer, generation: u64, stream: Stream) {
+        let mut state = self.state.lock();
+        if state.generation != generation || self.max_idle_per_host == 0 {
+            return;
+        }
+        let idle = state.http1.entry(peer).or_default();
+        if idle.len() < self.max_idle_per_host {
+            idle.push(Idle { stream, since: Instant::now() });
+            self.see_to_sweeping(&mut state);
+        }
+    }
+
+    /// Starts the sweeper task if it is not running.
+    fn see_to_sweeping(self: &Arc<Self>, state: &mut State) {
+        // A body can be read to its end outside a runtime. A later call then starts the task.
+        if state.is_swept || tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
+        state.is_swept = true;
+        let kept = Arc::downgrade(self);
+        let every = SWEEP_EVERY.min(self.idle_timeout);
+        // Disable cooperative scheduling, because no socket appears ready once the task's budget is
+        // exhausted.
+        let sweeping = tokio::spawn(tokio::task::unconstrained(async move {
+            loop {
+                tokio::time::sleep(every).await;
+                if !kept.upgrade().is_some_and(|kept| kept.sweep()) {
+                    return;
+                }
+            }
+        }));
+        state.sweeper = Some(sweeping.abort_handle());
+    }
+
+    /// Removes connections that have timed out or were closed by the server. Returns whether any remain.
+    fn sweep(&self) -> bool {
+        let mut state = self.state.lock();
+        let lasts = |since: Instant| since.elapsed() < self.idle_timeout;
+        for idle in state.http1.values_mut() {
+            idle.retain_mut(|idle| lasts(idle.since) && idle.stream.is_quiet());
+        }
+        state.http1.retain(|_, idle| !idle.is_empty());
+        for shared in state.http2.values_mut() {
+            shared.retain(|shared| lasts(shared.used) && !shared.connection.is_closed());
+        }
+        state.http2.retain(|_, shared| !shared.is_empty());
+        state.is_swept = !(state.http1.is_empty() && state.http2.is_empty());
+        state.is_swept
+    }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        if let Some(sweeper) = &self.state.get_mut().sweeper {
+            sweeper.abort();
+        }
+    }
+}
+
+impl Place {
+    /// Returns an idle connection to the pool, if the pool has capacity.
+    pub(crate) fn give_back(self, stream: Stream) {
+        if let Some(kept) = self.kept.upgrade().filter(|_| !self.is_surplus) {
+            kept.give_back(self.peer, self.generation, stream);
+        }
+    }
+}
+
+/// Prepares a request for HTTP/1.1: sets `Host`, and reduces the URL to its path unless a proxy needs all of
+/// it (RFC 9112, 3.2).
+fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
+    let uri = request.uri().clone();
+    if !request.headers().contains_key(HOST)
+        && let Some(host) = host(&uri)
+    {
+        request.headers_mut().insert(HOST, host);
+    }
+    if !is_proxied {
+        let path = uri.path_and_query().filter(|path| !path.path().is_empty()).cloned();
+        *request.uri_mut() = Uri::from(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
+    }
+}
+
+/// Prepares a request for HTTP/2, in which `:authority` replaces `Host` (RFC 9113, 8.3.1).
+fn address_for_http2(request: &mut Request<Full<Bytes>>) {
+    *request.version_mut() = Version::HTTP_2;
+    let named = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let Some(authority) = named else { return };
+    let mut parts = request.uri().clone().into_parts();
+    parts.authority = Some(authority);
+    if let Ok(uri) = Uri::from_parts(parts) {
+        *request.uri_mut() = uri;
+        request.headers_mut().remove(HOST);
+    }
+}
+
+/// Returns the `Host` value for a URL, omitting the default port.
+fn host(uri: &Uri) -> Option<HeaderValue> {
+    let host = without_zone(uri.host()?);
+    let usual = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+    match uri.port_u16().filter(|port| *port != usual) {
+        Some(port) => HeaderValue::try_from(format!("{host}:{port}")).ok(),
+        None => HeaderValue::from_str(&host).ok(),
+    }
+}
+
+/// Strips the zone from an IPv6 address, because it is only meaningful locally (RFC 6874, 4).
+fn without_zone(host: &str) -> Cow<'_, str> {
+    host.split_once('%').map_or(host.into(), |(address, _)| format!("{address}]").into())
+}
+
+/// Whether the connection closed before the response. This happens when a server closes an idle connection
+/// while a request is in transit.
+fn is_closed(error: &hyper::Error) -> bool {
+    let mut next: Option<&(dyn StdError + 'static)> = Some(error);
+    while let Some(cause) = next {
+        let is_cut_off = cause
+            .downcast_ref::<hyper::Error>()
+            .is_some_and(|error| error.is_incomplete_message() || error.is_closed());
+        let is_broken = cause.downcast_ref::<io::Error>().is_some_and(|error| {
+            use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+            matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
+        });
+        if is_cut_off || is_broken {
+            return true;
+        }
+        next = cause.source();
+    }
+    false
+}

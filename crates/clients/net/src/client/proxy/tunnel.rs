@@ -1,0 +1,122 @@
+//! Opens a tunnel through an HTTP proxy with CONNECT (RFC 9110 §9.3.6).
+
+use http::HeaderMap;
+use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use super::Route;
+use crate::client::USER_AGENT as OWN_NAME;
+
+/// The maximum size of the response head for a CONNECT request.
+const MAX_HEAD: usize = 8 << 10;
+
+/// Opens a tunnel to the host over `io`, which is connected to the proxy. `given` contains the additional
+/// headers from the configuration.
+///
+/// # Errors
+/// Fails if the proxy rejects the request or its response is invalid.
+pub(crate) async fn connect<I>(
+    io: &mut I,
+    route: &Route,
+    given: &HeaderMap,
+    host: &str,
+    port: u16,
+) -> Result<(), String>
+where
+    I: AsyncRead + AsyncWrite + Unpin,
+{
+    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    let mut request = format!("CONNECT {host}:{port} HTTP/1.1\r\nHost: {host}:{port}\r\n").into_bytes();
+    let mut headers = given.clone();
+    if let Some(value) = &route.authorization {
+        headers.insert(PROXY_AUTHORIZATION, value.clone());
+    }
+    headers.entry(USER_AGENT).or_insert(http::HeaderValue::from_static(OWN_NAME));
+    for (name, value) in &headers {
+        request.extend_from_slice(name.as_str().as_bytes());
+        request.extend_from_slice(b": ");
+        request.extend_from_slice(value.as_bytes());
+        request.extend_from_slice(b"\r\n");
+    }
+    request.extend_from_slice(b"\r\n");
+    io.write_all(&request).await.map_err(|error| error.to_string())?;
+    io.flush().await.map_err(|error| error.to_string())?;
+    let head = head(io).await?;
+    let status = head.split_ascii_whitespace().nth(1).unwrap_or_default();
+    if status.starts_with('2') && status.len() == 3 {
+        return Ok(());
+    }
+    Err(format!(
+        "no tunnel: {}",
+        head.lines().next().unwrap_or_default().chars().take(100).collect::<String>()
+    ))
+}
+
+/// Reads the response head one byte at a time, so that no tunnel data is consumed. This happens only once per
+/// connection.
+async fn head<I: AsyncRead + Unpin>(io: &mut I) -> Result<String, String> {
+    let mut head = Vec::with_capacity(256);
+    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
+        if head.len() >= MAX_HEAD {
+            return Err(format!("the proxy's answer is longer than {MAX_HEAD} bytes"));
+        }
+        head.push(io.read_u8().await.map_err(|error| format!("reading the proxy's answer: {error}"))?);
+    }
+    Ok(String::from_utf8_lossy(&head).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::proxy::Route;
+
+    /// Connects through a mock proxy that sends `answer`. Returns the result and the data that the proxy
+    /// received.
+    async fn asked(answer: &[u8], url: &str, given: &HeaderMap) -> (Result<(), String>, String) {
+        let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
+        let route = Route::parse(&url.parse().unwrap()).unwrap();
+        proxy.write_all(answer).await.unwrap();
+        let result = connect(&mut io, &route, given, "fd00::1", 443).await;
+        drop(io);
+        let mut seen = String::new();
+        proxy.read_to_string(&mut seen).await.unwrap();
+        (result, seen)
+    }
+
+    #[tokio::test]
+    async fn credentials_of_the_url_go_before_those_of_the_headers() {
+        let given = HeaderMap::from_iter([
+            (PROXY_AUTHORIZATION, "given".parse().unwrap()),
+            (USER_AGENT, "me".parse().unwrap()),
+        ]);
+        let ok = b"HTTP/1.0 200 Connection established\r\nVia: x\r\n\r\n";
+        for terse in [&b"HTTP/1.1 200\r\n\r\n"[..], b"HTTP/1.1 200\nVia: x\n\n"] {
+            assert_eq!(asked(terse, "http://proxy", &given).await.0, Ok(()));
+        }
+        let (result, seen) = asked(ok, "http://u:p@proxy", &given).await;
+        assert_eq!(result, Ok(()));
+        assert!(seen.starts_with("CONNECT [fd00::1]:443 HTTP/1.1\r\nHost: [fd00::1]:443\r\n"), "{seen}");
+        assert!(seen.contains("proxy-authorization: Basic dTpw\r\n") && !seen.contains("given"), "{seen}");
+        assert!(seen.contains("user-agent: me\r\n") && seen.ends_with("\r\n\r\n"), "{seen}");
+        let (_, seen) = asked(ok, "http://proxy", &given).await;
+        assert!(seen.contains("proxy-authorization: given\r\n"), "{seen}");
+        assert!(asked(ok, "http://proxy", &HeaderMap::new()).await.1.contains("user-agent: collector/"));
+    }
+
+    #[tokio::test]
+    async fn refusals_and_other_answers_are_told_apart() {
+        for (answer, error) in [
+            (
+                &b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"[..],
+                "no tunnel: HTTP/1.1 407 Proxy Authentication Required",
+            ),
+            (b"SSH-2.0-x\r\n\r\n", "no tunnel: SSH-2.0-x"),
+            (&b"x".repeat(MAX_HEAD + 1), "the proxy's answer is longer than 8192 bytes"),
+        ] {
+            assert_eq!(
+                asked(answer, "http://u:hunter2@proxy", &HeaderMap::new()).await.0,
+                Err(error.to_owned())
+            );
+        }
+    }
+}

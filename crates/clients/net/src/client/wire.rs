@@ -1,0 +1,128 @@
+//! Connections for protocols other than HTTP, with or without TLS.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls_pki_types::CertificateDer;
+use tokio::net::UnixStream;
+use tokio::time::Instant;
+
+use crate::client::connect::{Parts, without_zone};
+use crate::client::resolve::Resolver;
+use crate::client::stream::{Io, Open};
+use crate::config::TlsConfig;
+use crate::error::{ConfigError, Error, Step, StepError};
+use crate::tls::TlsSource;
+
+/// A bidirectional byte stream.
+pub type Wire = Box<dyn Io>;
+
+/// Opens TCP, Unix socket and TLS connections.
+pub struct Dialer(Parts);
+
+/// The negotiated parameters of a TLS connection.
+#[derive(Clone, Debug)]
+pub struct Secured {
+    /// The protocol version in Go's notation, such as `TLS 1.3`.
+    pub version: &'static str,
+    /// The cipher suite, such as `TLS_AES_128_GCM_SHA256`.
+    pub cipher: String,
+    /// The server's certificate chain, starting with the leaf.
+    pub chain: Vec<CertificateDer<'static>>,
+    /// The protocol negotiated with ALPN, if any.
+    pub protocol: Option<Vec<u8>>,
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Dialer")
+    }
+}
+
+impl Dialer {
+    /// Creates a dialer without connecting.
+    ///
+    /// # Errors
+    /// Fails if the TLS arguments are unusable.
+    pub fn new(tls: &TlsConfig) -> Result<Self, ConfigError> {
+        Ok(Self(Parts {
+            tls: TlsSource::new(tls, false)?,
+            proxy: None,
+            socket: None,
+            is_http2: false,
+            timeout: Duration::MAX,
+            liveness: None,
+            internal: None,
+            round_robin_dns: false,
+            resolver: Resolver::shared(),
+            open: Open::new(0),
+        }))
+    }
+
+    /// Disables host name verification. The certificate must still be signed by a trusted CA.
+    #[must_use]
+    pub fn for_any_name(self) -> Self {
+        Self(Parts { tls: self.0.tls.for_any_name(), ..self.0 })
+    }
+
+    /// Connects to a host name or IP address.
+    ///
+    /// # Errors
+    /// The error names the host, the port and the step that failed.
+    pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Wire, Error> {
+        let dialled = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
+        let late = || Err(StepError::new(Step::Connect, "no connection in time"));
+        match dialled.unwrap_or_else(|_| late()) {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(error.of(format!("{host}:{port}"))),
+        }
+    }
+
+    /// Connects to a Unix socket.
+    ///
+    /// # Errors
+    /// Fails if nothing listens on the socket or access is denied.
+    pub async fn connect_unix(path: &Path) -> Result<Wire, Error> {
+        match UnixStream::connect(path).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(StepError::new(Step::Connect, error).of(path.display())),
+        }
+    }
+
+    /// Upgrades a connection to TLS. `offered` lists the ALPN protocols.
+    ///
+    /// # Errors
+    /// Fails if the handshake fails or times out.
+    pub async fn secure(
+        &self,
+        wire: Wire,
+        host: &str,
+        offered: &[&[u8]],
+        deadline: Instant,
+    ) -> Result<(Wire, Secured), Error> {
+        let shaken = async {
+            let mut config = rustls::ClientConfig::clone(&*self.0.tls_config()?);
+            config.alpn_protocols = offered.iter().map(|protocol| protocol.to_vec()).collect();
+            self.0.handshake(wire, without_zone(host), Arc::new(config)).await
+        };
+        let late = || Err(StepError::new(Step::Tls, "no handshake in time"));
+        let stream = tokio::time::timeout_at(deadline, shaken).await.unwrap_or_else(|_| late());
+        let stream = stream.map_err(|error| error.of(host))?;
+        let session = &stream.get_ref().1;
+        let secured = Secured {
+            version: match session.protocol_version() {
+                Some(rustls::ProtocolVersion::TLSv1_3) => "TLS 1.3",
+                _ => "TLS 1.2",
+            },
+            cipher: session
+                .negotiated_cipher_suite()
+                .map(|suite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"))
+                .unwrap_or_default(),
+            chain: session.peer_certificates().unwrap_or_default().to_vec(),
+            protocol: session.alpn_protocol().map(<[u8]>::to_vec),
+        };
+        Ok((Box::new(stream), secured))
+    }
+}

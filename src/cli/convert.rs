@@ -1,0 +1,82 @@
+//! `collector convert`: converts another program's configuration file.
+
+use std::io::Read as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use clap::Args;
+use convert::{Format, Report, convert};
+
+#[derive(Args)]
+pub struct Convert {
+    /// Format of the source file; by default detected from its keys
+    #[arg(long, short = 'f', value_enum, value_name = "FORMAT")]
+    source_format: Option<Format>,
+    /// File to write the result to; by default standard output
+    #[arg(long, short, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// File to write the report to; by default standard error
+    #[arg(long, short, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Write the result even if parts of the source could not be converted
+    #[arg(long, short)]
+    bypass_errors: bool,
+    /// Flags that the source program was started with: -config.expand-env, -enable-features=integrations-next
+    #[arg(long, short, value_name = "FLAGS", allow_hyphen_values = true)]
+    extra_args: Vec<String>,
+    /// Add a `clustering` block to each job, to distribute its targets across the cluster
+    #[arg(long)]
+    clustering: bool,
+    /// File to convert; `-` or none for standard input
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
+impl Convert {
+    pub fn execute(self) -> Result<ExitCode> {
+        let text = self.read()?;
+        let mut report = Report::new(crate::registry::families());
+        let converted = match convert(
+            &text,
+            self.source_format,
+            &self.extra_args.join(" "),
+            self.clustering,
+            &mut report,
+        ) {
+            Ok(converted) => converted,
+            Err(error) => {
+                eprintln!("(Critical) failed to parse the file: {error}");
+                return Ok(ExitCode::FAILURE);
+            }
+        };
+        let told: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
+        match &self.report {
+            Some(file) => std::fs::write(file, &told).with_context(|| file.display().to_string())?,
+            None => eprint!("{told}"),
+        }
+        if report.has_errors() && !self.bypass_errors {
+            eprintln!(
+                "Nothing was written, as the result would lack what the errors name. \
+                 With --bypass-errors it is written all the same."
+            );
+            return Ok(ExitCode::FAILURE);
+        }
+        match &self.output {
+            Some(file) => std::fs::write(file, converted).with_context(|| file.display().to_string())?,
+            None => print!("{converted}"),
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn read(&self) -> Result<String> {
+        let mut bytes = Vec::new();
+        match &self.file {
+            Some(file) if file.as_os_str() != "-" => {
+                bytes = std::fs::read(file).with_context(|| file.display().to_string())?;
+            }
+            _ => drop(std::io::stdin().read_to_end(&mut bytes)?),
+        }
+        Ok(syntax::decode_text(&bytes)?.into_owned())
+    }
+}
