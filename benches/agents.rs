@@ -20,7 +20,7 @@ fn main() -> ExitCode {
         .args(["run", "--quiet", "--package", "xtask", "--", "debian", "victoria-metrics", "prometheus"])
         .status();
     if !brought.is_ok_and(|status| status.success()) {
-        eprintln!("Debian's packages victoria-metrics and prometheus could not be brought");
+        eprintln!("failed to download the Debian packages victoria-metrics and prometheus");
         return ExitCode::FAILURE;
     }
     let debian = target.join("debian/usr/bin");

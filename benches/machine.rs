@@ -86,7 +86,7 @@ async fn main() -> Result<()> {
             .await?,
     ];
     println!("series: collector {}, node_exporter {}", both[0].scrape().await?, both[1].scrape().await?);
-    for (how, in_a_row) in [("in a row", SCRAPES), ("in turns, with cold caches", 1)] {
+    for (how, in_a_row) in [("consecutive", SCRAPES), ("alternating, with cold caches", 1)] {
         let [ours, theirs] = measure(&both, in_a_row).await?;
         println!("{how}: collector {ours:.2} ms, node_exporter {theirs:.2} ms, ratio {:.3}", ours / theirs);
     }

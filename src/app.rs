@@ -181,10 +181,10 @@ impl App {
         tokio::select! {
             () = self.end(&controller, cluster.as_ref()) => {}
             // Unsent data is on disk, except for the last half second.
-            () = signals.second_exit() => tracing::warn!("told to exit a second time: stopping at once"),
+            () = signals.second_exit() => tracing::warn!("received a second exit signal; stopping immediately"),
         }
         stop.send_replace(true);
-        serving.await.context("the listener ended early")??;
+        serving.await.context("the listener stopped unexpectedly")??;
         Ok(code)
     }
 
@@ -256,7 +256,10 @@ impl App {
             tracing::info!("leaving the cluster");
             let report = cluster.drain(HANDOVER_DEADLINE).await;
             if !report.drained {
-                tracing::warn!(targets = report.keys_left, "some targets were not taken over in time");
+                tracing::warn!(
+                    targets = report.keys_left,
+                    "some targets were not handed over before the deadline"
+                );
             }
         }
         self.spans.hand_on();
@@ -264,7 +267,7 @@ impl App {
         let deadline = FLUSH_DEADLINE.min(self.options.flags.component_shutdown_deadline);
         let unfinished = controller.shutdown(deadline).await;
         if !unfinished.is_empty() {
-            tracing::warn!(components = unfinished.join(", "), "did not finish within the deadline");
+            tracing::warn!(components = unfinished.join(", "), "components did not stop before the deadline");
         }
         if let Some(cluster) = cluster {
             cluster.farewell().await;

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_is_left_out() {
+    fn unknown_build_details_are_omitted() {
         assert_eq!(line("", ""), VERSION);
         assert_eq!(line("abc", ""), format!("{VERSION} (abc)"));
         assert_eq!(line("abc", "2026-12-19"), format!("{VERSION} (abc 2026-12-19)"));

@@ -61,7 +61,7 @@ mod tests {
 
     /// No other test of this program listens to signals.
     #[tokio::test]
-    async fn what_follows_at_once_is_the_same_wish() {
+    async fn immediate_second_signal_is_a_duplicate() {
         let mut signals = Signals::listen().unwrap();
         let send = |signal| kill_process(getpid(), signal).unwrap();
         send(Number::INT);
@@ -74,7 +74,7 @@ mod tests {
             send(again);
             tokio::select! {
                 biased;
-                () = &mut second => panic!("taken for a second wish"),
+                () = &mut second => panic!("a duplicate was treated as a second exit signal"),
                 () = tokio::time::sleep(Duration::from_millis(200)) => {}
             }
         }

@@ -8,10 +8,10 @@
 //! In a separate network namespace (`unshare -rn`, then `ip link set lo up`), the loopback counters contain
 //! only the cluster's traffic, including all headers. Otherwise they include other processes.
 
-#![allow(clippy::unwrap_used, reason = "a measurement that can't be made ends with the reason")]
+#![allow(clippy::unwrap_used, reason = "a benchmark panics if it cannot take a measurement")]
 
 #[path = "../tests/it/harness/mod.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
+#[allow(dead_code, reason = "the rest of the harness is used by tests")]
 mod harness;
 
 use std::{
@@ -50,9 +50,7 @@ fn main() {
     if starts > 0 {
         return (0..starts).for_each(|_| cold_starts(nodes));
     }
-    println!(
-        "clusters at rest for {seconds} s, gossip every {DEFAULT_GOSSIP_INTERVAL:?}, with a key; per node:"
-    );
+    println!("idle cluster for {seconds} s, gossip every {DEFAULT_GOSSIP_INTERVAL:?}, with a key; per node:");
     over_streams(nodes, seconds, (option("--tls", 0) > 0).then(papers));
 }
 
@@ -166,7 +164,10 @@ fn papers() -> Arc<Papers> {
 
 fn over_streams(count: u64, seconds: u64, papers: Option<Arc<Papers>>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    assert!(count <= AT_ONCE || papers.is_none(), "two processes have no common authority: leave out --tls");
+    assert!(
+        count <= AT_ONCE || papers.is_none(),
+        "--tls is not supported with two processes because they do not share a CA"
+    );
     let half = (count > AT_ONCE).then(|| spawn_half(count / 2));
     let memory = resident_bytes();
     let descriptors = open_files();
@@ -214,7 +215,7 @@ async fn started(count: u64, papers: Option<&Arc<Papers>>) -> Vec<Node> {
     let nodes: Vec<_> =
         starting.map(|(index, listener)| start(listener, &name(index), &peers, papers)).collect();
     until(&nodes, |cluster| sees(cluster, count as usize)).await;
-    println!("  {count:4} nodes: cold start seen by all after {:.1?}", began.elapsed());
+    println!("  {count:4} nodes: cold start converged after {:.1?}", began.elapsed());
     nodes
 }
 
@@ -239,7 +240,7 @@ async fn changes(nodes: &mut Vec<Node>, count: usize, papers: Option<&Arc<Papers
     let began = Instant::now();
     let leaving = tokio::spawn(async move { leaver.cluster.leave(Duration::from_secs(10)).await });
     until(nodes, |cluster| sees(cluster, count)).await;
-    println!("              a join seen by all after {joined:.0?}, a leave after {:.0?}", began.elapsed());
+    println!("              join converged after {joined:.0?}, leave after {:.0?}", began.elapsed());
     leaving.await.unwrap();
 }
 

@@ -3,10 +3,10 @@
 //!
 //! Run `cargo bench -p cluster --bench large -- 1000`. A thousand nodes need 16 GB.
 
-#![allow(clippy::unwrap_used, reason = "a measurement that can't be made ends with the reason")]
+#![allow(clippy::unwrap_used, reason = "a benchmark panics if it cannot take a measurement")]
 
 #[path = "../tests/it/harness/mod.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
+#[allow(dead_code, reason = "the rest of the harness is used by tests")]
 mod harness;
 
 use std::{net::SocketAddr, time::Duration};
@@ -35,22 +35,22 @@ async fn main() {
     sleep(AT_REST).await;
     let rate = (sent() - before) / AT_REST.as_secs_f64() / 1e3;
     println!(
-        "at rest: {rate:.1} KB/s in frames and {:.0} connections a node",
+        "idle: {rate:.1} KB/s in frames and {:.0} connections per node",
         mean(&nodes, "collector_cluster_connections")
     );
 
     for index in count..count + JOINS {
         nodes.push(start(&network, &clock, index));
-        watch(&nodes, "a join").await;
+        watch(&nodes, "join").await;
     }
     let leaver = nodes.remove(7);
-    tokio::join!(leaver.cluster.leave(AT_REST), watch(&nodes, "a leave"));
+    tokio::join!(leaver.cluster.leave(AT_REST), watch(&nodes, "leave"));
     nodes.remove(7).crash();
-    watch(&nodes, "a crash").await;
+    watch(&nodes, "crash").await;
     let silent = nodes.remove(7);
     network.stall(silent.addr);
-    watch(&nodes, "a silent death").await;
-    println!("each node has lost {} others", mean(&nodes, "collector_cluster_members_lost_total"));
+    watch(&nodes, "silent failure").await;
+    println!("lost members per node: {}", mean(&nodes, "collector_cluster_members_lost_total"));
     // Half a million connections take long to close one by one.
     std::process::exit(0);
 }
@@ -73,7 +73,11 @@ async fn watch(nodes: &[MemoryNode], what: &str) {
     let mut waiting: Vec<_> = nodes.iter().collect();
     let mut times = Vec::new();
     while !waiting.is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{what}: {} nodes do not see it", waiting.len());
+        assert!(
+            began.elapsed() < Duration::from_secs(60),
+            "{what}: {} nodes did not converge",
+            waiting.len()
+        );
         sleep(Duration::from_millis(10)).await;
         times.extend(waiting.extract_if(.., |node| sees_all(&node.cluster)).map(|_| began.elapsed()));
     }

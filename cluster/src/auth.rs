@@ -37,15 +37,20 @@ pub(crate) type Tag = [u8; MAC_BYTES];
 pub enum KeyError {
     /// Fewer bytes than [`MIN_KEY_BYTES`].
     #[error(
-        "the cluster key has {0} bytes, at least {MIN_KEY_BYTES} are needed: generate one with `openssl rand -hex 32`"
+        "the cluster key has {0} bytes, but at least {MIN_KEY_BYTES} are required: generate one with \
+         `openssl rand -hex 32`"
     )]
     TooShort(usize),
     /// More bytes than [`MAX_KEY_BYTES`].
-    #[error("the cluster key has {0} bytes, more than {MAX_KEY_BYTES}: is this the right file?")]
+    #[error(
+        "the cluster key has {0} bytes, but at most {MAX_KEY_BYTES} are allowed: check that this is the \
+         key file"
+    )]
     TooLong(usize),
     /// More than [`MAX_KEYS`].
     #[error(
-        "the file holds {0} keys, one a line; at most {MAX_KEYS} are allowed, the one in use first: generate one with `openssl rand -hex 32`"
+        "the file contains {0} keys (one per line), but at most {MAX_KEYS} are allowed, with the active \
+         key first: generate one with `openssl rand -hex 32`"
     )]
     TooMany(usize),
 }
@@ -253,14 +258,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_a_bad_length_is_refused_with_the_length_and_a_remedy() {
+    fn invalid_key_length_is_rejected_with_remedy() {
         assert_eq!(Key::new(b"short\n").unwrap_err(), KeyError::TooShort(5));
         assert_eq!(Key::new(&[b'x'; 5000]).unwrap_err(), KeyError::TooLong(5000));
         assert!(KeyError::TooShort(5).to_string().contains("openssl rand"));
     }
 
     #[test]
-    fn a_second_key_is_accepted_and_never_proven_with() {
+    fn second_key_is_accepted_but_never_presented() {
         let transcript = transcript(b"a", b"b");
         let (old, new) = (key("0123456789abcdef"), key("fedcba9876543210"));
         let changing = key("0123456789abcdef\r\n\nfedcba9876543210\n");
@@ -281,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn white_space_around_a_key_makes_no_difference() {
+    fn whitespace_around_key_is_ignored() {
         let transcript = transcript(b"a", b"b");
         assert_eq!(
             key("0123456789abcdef").opener_proof(&transcript),
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_text_is_the_same_key_however_it_was_saved() {
+    fn key_is_independent_of_text_encoding() {
         let transcript = transcript(b"a", b"b");
         let plain = key("0123456789abcdef");
         let marked = "\u{feff}0123456789abcdef\r\n";
@@ -313,12 +318,12 @@ mod tests {
                 .unwrap();
         assert!(
             both.proven(&transcript, &key("1123456789abcdef").opener_proof(&transcript)).is_some(),
-            "a mark in the second line"
+            "a byte-order mark on the second line must be ignored"
         );
     }
 
     #[test]
-    fn what_an_earlier_release_made_of_the_file_is_accepted_and_shown_to_it_unless_refused() {
+    fn legacy_key_form_is_accepted_and_presented_until_rejected() {
         let transcript = transcript(b"a", b"b");
         for file in
             ["\u{feff}0123456789abcdef\n".as_bytes().to_vec(), utf16("0123456789abcdef", u16::to_le_bytes)]
@@ -343,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_no_text_stays_as_it_is() {
+    fn binary_key_is_used_unchanged() {
         let transcript = transcript(b"a", b"b");
         let bytes = [&[0xfe; 8][..], b"\x00abc\xff\r", &[0x80; 8]].concat();
         let expected = Key::of(&[&bytes]).unwrap().opener_proof(&transcript);
@@ -353,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_never_shows_in_debug_output() {
+    fn debug_output_hides_key() {
         let shown = format!("{:?}", key("canary-canary-canary"));
         assert_eq!(shown, "Key(<secret>)");
     }
@@ -377,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_verifies_once_in_order_and_unchanged() {
+    fn frame_mac_rejects_replay_reorder_and_tampering() {
         let transcript = transcript(b"hello", b"challenge");
         let (mut out, mut back) = key("0123456789abcdef").seals(&transcript);
         let (mut expects, _) = key("0123456789abcdef").seals(&transcript);

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_virtual_clock_goes_with_paused_time() {
+    async fn virtual_clock_follows_paused_time() {
         let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
         tokio::time::advance(Duration::from_millis(1_234)).await;
         assert_eq!(clock.now(), Now { mono_ms: 1_234, wall_ms: 1_700_000_001_234 });
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_clock_starts_at_the_wall_clock() {
+    fn system_clock_starts_at_wall_time() {
         let difference = Clock::system().now().wall_ms.abs_diff(millis(wall()));
         assert!(difference < 1_000, "{difference} ms off");
     }

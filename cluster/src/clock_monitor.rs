@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn each_step_is_counted_once_whether_it_is_jumped_or_slewed() {
+    async fn each_clock_step_is_counted_once() {
         let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
         let mut monitor = ClockMonitor::register(clock.clone(), &Registry::new()).unwrap();
         for (step_ms, expected) in [

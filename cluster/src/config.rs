@@ -87,26 +87,25 @@ pub struct Config {
 pub enum ConfigError {
     /// The name is empty, too long or not printable.
     #[error(
-        "the node name has {0} bytes or unprintable characters, 1 to {MAX_NAME_BYTES} printable bytes are allowed: set --cluster.node-name"
+        "invalid node name ({0} bytes): set --cluster.node-name to 1 to {MAX_NAME_BYTES} printable bytes"
     )]
     NodeName(usize),
     /// The cluster name is not printable or too long.
     #[error(
-        "the cluster name has {0} bytes or unprintable characters, at most {MAX_NAME_BYTES} printable bytes are allowed: set --cluster.name"
+        "invalid cluster name ({0} bytes): set --cluster.name to at most {MAX_NAME_BYTES} printable bytes"
     )]
     ClusterName(usize),
     /// The zone is not printable or too long.
-    #[error(
-        "the zone has {0} bytes or unprintable characters, at most {MAX_NAME_BYTES} printable bytes are allowed: set --cluster.zone"
-    )]
+    #[error("invalid zone ({0} bytes): set --cluster.zone to at most {MAX_NAME_BYTES} printable bytes")]
     Zone(usize),
     /// Peers cannot dial the advertised address.
     #[error(
-        "peers can't reach this node at {0}: set --cluster.advertise-address to an IP and port of this node"
+        "peers cannot reach this node at {0}: set --cluster.advertise-address to an IP and port of this \
+         node"
     )]
     AdvertiseAddress(SocketAddr),
     /// The gossip interval is out of range.
-    #[error("the gossip interval of {0:?} is outside 50 ms to 2 s")]
+    #[error("the gossip interval must be between 50 ms and 2 s, got {0:?}")]
     GossipInterval(Duration),
 }
 
@@ -192,14 +191,14 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_a_valid_configuration() {
+    fn default_config_is_valid() {
         assert_eq!(config().check(), Ok(()));
         assert_eq!(config().joining(["dns+peers", "10.0.0.2:99"]).unwrap().join_addresses.len(), 2);
         assert!(config().joining(["ok", "not ok"]).is_err());
     }
 
     #[test]
-    fn what_no_node_can_start_with_is_refused_with_the_flag_to_set() {
+    fn invalid_config_error_names_the_flag() {
         type Spoil = fn(&mut Config);
         let cases: [(Spoil, &str); 6] = [
             (|config| config.node_name.clear(), "--cluster.node-name"),

@@ -24,8 +24,8 @@
 //! config.cluster_name = "production".into();
 //! config.key = Some(Key::new(&std::fs::read("/etc/collector/cluster.key")?)?);
 //! let cluster = Cluster::start(config, &registry, &control)?;
-//! let mut narration = cluster.join_events();
-//! // 2. The listener forwards requests that match `cluster::takes`. Peers dial back while this node joins.
+//! let mut events = cluster.join_events();
+//! // 2. The listener forwards requests that match `is_cluster_path`. Peers dial back while this node joins.
 //! let response = cluster.serve(request);
 //! // 3. Components claim as they are built; once the configuration is loaded the node may own keys.
 //! let mut claims = cluster.claims("prometheus.scrape.default");
@@ -48,7 +48,7 @@
 //! // 4. At the end, while the listener still serves and components still process events:
 //! cluster.drain(Duration::from_secs(10)).await;
 //! // In between, components can send remaining data to the next owners with `cluster.request`.
-//! cluster.farewell().await;
+//! cluster.announce_leave().await;
 //! # Ok(())
 //! # }
 //! ```
@@ -84,7 +84,7 @@
 //! }
 //!
 //! /// Queries one database in each slot that the lease permits. Returns the last row read.
-//! async fn ask(
+//! async fn poll_database(
 //!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: u64, mut last_row: u64,
 //!     mut stop: watch::Receiver<bool>, rows: mpsc::Sender<u64>,
 //! ) -> u64 {
@@ -118,8 +118,8 @@
 //!                 // The previous owner's last row. The bytes come from a peer, so validate them.
 //!                 let state =
 //!                     start.state.and_then(|state| state[..].try_into().ok()).map_or(0, u64::from_le_bytes);
-//!                 let asking = (start.lease, claims.clock().clone(), slots);
-//!                 let task = tokio::spawn(ask(asking, start.first_slot, state, stopped, rows.clone()));
+//!                 let schedule = (start.lease, claims.clock().clone(), slots);
+//!                 let task = tokio::spawn(poll_database(schedule, start.first_slot, state, stopped, rows.clone()));
 //!                 // If the key was already running, its interval has changed and the old lease permits no
 //!                 // more slots.
 //!                 running.insert(start.key, (stop, task));

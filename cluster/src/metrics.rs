@@ -128,86 +128,179 @@ impl Metrics {
     pub(crate) fn new(cluster: &str, registry: &Registry) -> Result<Self, prometheus::Error> {
         let new = Maker { cluster, registry };
         Self {
-            packets_sent: new.counter("cluster_transport_tx_packets_total", "Rounds of gossip sent")?,
-            packets_received: new.counter("cluster_transport_rx_packets_total", "Rounds of gossip received")?,
-            packet_bytes_sent: new.counter("cluster_transport_tx_bytes_total", "Bytes of gossip sent, before compression")?,
-            packet_bytes_received: new.counter("cluster_transport_rx_bytes_total", "Bytes of gossip received, after decompression")?,
-            messages_sent: new.counter("cluster_transport_stream_tx_packets_total", "Messages other than gossip sent")?,
-            messages_received: new.counter("cluster_transport_stream_rx_packets_total", "Messages other than gossip received")?,
-            message_bytes_sent: new.counter("cluster_transport_stream_tx_bytes_total", "Bytes of messages other than gossip sent")?,
-            message_bytes_received: new
-                .counter("cluster_transport_stream_rx_bytes_total", "Bytes of messages other than gossip received")?,
+            packets_sent: new.counter("cluster_transport_tx_packets_total", "Gossip messages sent")?,
+            packets_received: new
+                .counter("cluster_transport_rx_packets_total", "Gossip messages received")?,
+            packet_bytes_sent: new
+                .counter("cluster_transport_tx_bytes_total", "Bytes of gossip sent, before compression")?,
+            packet_bytes_received: new.counter(
+                "cluster_transport_rx_bytes_total",
+                "Bytes of gossip received, after decompression",
+            )?,
+            messages_sent: new
+                .counter("cluster_transport_stream_tx_packets_total", "Messages other than gossip sent")?,
+            messages_received: new.counter(
+                "cluster_transport_stream_rx_packets_total",
+                "Messages other than gossip received",
+            )?,
+            message_bytes_sent: new.counter(
+                "cluster_transport_stream_tx_bytes_total",
+                "Bytes of messages other than gossip sent",
+            )?,
+            message_bytes_received: new.counter(
+                "cluster_transport_stream_rx_bytes_total",
+                "Bytes of messages other than gossip received",
+            )?,
             packets_unsent: new.counter(
                 "cluster_transport_tx_packets_failed_total",
-                "Rounds of gossip that found no stream or no room, or lost their stream",
+                "Gossip messages not sent because the stream was missing, full or broken",
             )?,
-            packets_unread: new
-                .counter("cluster_transport_rx_packets_failed_total", "Rounds of gossip that came too fast or make no sense")?,
+            packets_unread: new.counter(
+                "cluster_transport_rx_packets_failed_total",
+                "Received gossip messages dropped because they were invalid or arrived too fast",
+            )?,
             messages_unsent: new.counter(
                 "cluster_transport_stream_tx_packets_failed_total",
-                "Messages other than gossip that found no stream or no room, or lost their stream",
+                "Messages other than gossip not sent because the stream was missing, full or broken",
             )?,
-            messages_unread: new
-                .counter("cluster_transport_stream_rx_packets_failed_total", "Messages other than gossip that make no sense")?,
+            messages_unread: new.counter(
+                "cluster_transport_stream_rx_packets_failed_total",
+                "Invalid messages other than gossip received",
+            )?,
             streams: new.gauge("cluster_transport_streams", "Open streams, both directions")?,
-            rx_queue_length: new.gauge("cluster_transport_rx_packet_queue_length", "Rounds of gossip that wait to be read")?,
-            tx_queue_length: new.gauge("cluster_transport_tx_packet_queue_length", "Messages that wait to be sent, over all peers")?,
-            wire_sent: new
-                .counter("collector_cluster_wire_sent_bytes_total", "Bytes sent to peers, after compression, before HTTP/2 and TLS")?,
+            rx_queue_length: new.gauge(
+                "cluster_transport_rx_packet_queue_length",
+                "Received gossip messages waiting to be processed",
+            )?,
+            tx_queue_length: new.gauge(
+                "cluster_transport_tx_packet_queue_length",
+                "Messages waiting to be sent, across all peers",
+            )?,
+            wire_sent: new.counter(
+                "collector_cluster_wire_sent_bytes_total",
+                "Bytes sent to peers, after compression, before HTTP/2 and TLS",
+            )?,
             wire_received: new.counter(
                 "collector_cluster_wire_received_bytes_total",
                 "Bytes received from peers, before decompression, after HTTP/2 and TLS",
             )?,
             info: new.gauges("cluster_node_info", "The node's state, as a label", "state")?,
             peers: new.gauges("cluster_node_peers", "Live nodes by state, this node included", "state")?,
-            lamport_time: new.gauge("cluster_node_lamport_time", "Lamport time: grows with each change of any node")?,
-            gossip_events: new.counters("cluster_node_gossip_received_events_total", "News about nodes received", "event")?,
-            gossip_broadcasts: new.counters("cluster_node_gossip_broadcasts_total", "News about this node pushed to all nodes", "event")?,
-            observers: new.gauge("cluster_node_update_observers", "Components that are told about changes of ownership")?,
-            updating: new.gauge("cluster_node_updating", "1 while a change of nodes waits to be worked into ownership")?,
+            lamport_time: new.gauge(
+                "cluster_node_lamport_time",
+                "Lamport time, which increases with each change of any node",
+            )?,
+            gossip_events: new.counters(
+                "cluster_node_gossip_received_events_total",
+                "Node updates received",
+                "event",
+            )?,
+            gossip_broadcasts: new.counters(
+                "cluster_node_gossip_broadcasts_total",
+                "Updates of this node broadcast to all peers",
+                "event",
+            )?,
+            observers: new
+                .gauge("cluster_node_update_observers", "Components that receive ownership changes")?,
+            updating: new.gauge(
+                "cluster_node_updating",
+                "1 while a membership change is waiting to be applied to ownership",
+            )?,
             health_score: new.gauge(
                 "cluster_node_gossip_health_score",
-                "Signs that this node is in trouble, 0 if none: nodes without a stream, and 1 if it stood still in the last minute",
+                "Health score, 0 if healthy: the number of peers without a stream, plus 1 if this node \
+                 stalled in the last minute",
             )?,
-            update_duration: new.histogram("cluster_node_update_duration_seconds", "Time to work a change of nodes into ownership")?,
+            update_duration: new.histogram(
+                "cluster_node_update_duration_seconds",
+                "Time taken to apply a membership change to ownership",
+            )?,
             alive_peers: new.gauge("cluster_node_gossip_alive_peers", "Live nodes, this node included")?,
-            ready: new.gauge("cluster_ready_for_traffic", "1 once the cluster has reached its wanted size")?,
-            minimum_size: new.gauge("cluster_minimum_size", "The size that a new cluster waits for before it works")?,
-            rejected: new.counters("collector_cluster_rejected_peers_total", "Streams refused by the failed check", "reason")?,
-            join_failures: new.counters("collector_cluster_join_failures_total", "Attempts to reach a peer by the failed step", "step")?,
-            connections: new.gauge("collector_cluster_connections", "Lasting connections with other nodes")?,
-            gossip_running: new.gauge("collector_cluster_gossip_running", "Whether gossip runs; it rests in large clusters")?,
-            probes: new.counter("collector_cluster_probes_total", "Questions to other nodes about nodes that this one does not hear")?,
-            gossip_dropped: new
-                .counter("collector_cluster_gossip_dropped_total", "Rounds of gossip that came faster than they were read")?,
-            nodes_lost: new.counter("collector_cluster_members_lost_total", "Nodes declared gone without a goodbye")?,
-            name_conflict: new.gauge("collector_cluster_name_conflict", "1 while another process has this node's name")?,
+            ready: new
+                .gauge("cluster_ready_for_traffic", "1 once the cluster has reached its minimum size")?,
+            minimum_size: new.gauge(
+                "cluster_minimum_size",
+                "Minimum size that a new cluster waits for before it starts work",
+            )?,
+            rejected: new.counters(
+                "collector_cluster_rejected_peers_total",
+                "Rejected peer streams, by the check that failed",
+                "reason",
+            )?,
+            join_failures: new.counters(
+                "collector_cluster_join_failures_total",
+                "Failed attempts to reach a peer, by the step that failed",
+                "step",
+            )?,
+            connections: new
+                .gauge("collector_cluster_connections", "Persistent connections to other nodes")?,
+            gossip_running: new.gauge(
+                "collector_cluster_gossip_running",
+                "1 while gossip is running; it is disabled in large clusters",
+            )?,
+            probes: new.counter(
+                "collector_cluster_probes_total",
+                "Indirect probes of silent nodes sent to other nodes",
+            )?,
+            gossip_dropped: new.counter(
+                "collector_cluster_gossip_dropped_total",
+                "Gossip messages dropped because the receive queue was full",
+            )?,
+            nodes_lost: new.counter(
+                "collector_cluster_members_lost_total",
+                "Nodes declared lost without leaving gracefully",
+            )?,
+            name_conflict: new
+                .gauge("collector_cluster_name_conflict", "1 while another process has this node's name")?,
             target_set_mismatch: new.gauge(
                 "collector_cluster_target_set_mismatch",
-                "Nodes of the same configuration whose discovered targets have differed from this node's for 2 minutes",
+                "Nodes with the same configuration whose discovered targets have differed from this \
+                 node's for 2 minutes",
             )?,
-            quorum: new
-                .gauge("collector_cluster_quorum", "1 while a majority of the cluster hears this node; always 1 under the policy both")?,
-            electors: new.gauge("collector_cluster_electors", "Nodes whose majority counts; 0 under the policy both")?,
-            policy_mixed: new.gauge("collector_cluster_policy_mixed", "1 while nodes have different partition policies")?,
-            late_messages: new
-                .counter("collector_cluster_late_messages_total", "Ownership messages that were under way for too long to count")?,
+            quorum: new.gauge(
+                "collector_cluster_quorum",
+                "1 while this node has a quorum; always 1 under the partition policy both",
+            )?,
+            electors: new.gauge(
+                "collector_cluster_electors",
+                "Number of voters for the quorum; 0 under the partition policy both",
+            )?,
+            policy_mixed: new
+                .gauge("collector_cluster_policy_mixed", "1 while nodes have different partition policies")?,
+            late_messages: new.counter(
+                "collector_cluster_late_messages_total",
+                "Ownership messages dropped because they were too old",
+            )?,
             held_keys: new.gauge("collector_cluster_held_keys", "Keys held by this node")?,
-            slots_refused: new
-                .counter("collector_cluster_slots_refused_total", "Slots not begun because the node had been late or the key had moved")?,
-            clock_offset: new.register(Gauge::with_opts(
-                new.opts("collector_cluster_clock_offset_seconds", "Offset of the wall clock from the clock that slots follow"),
-            )?)?,
-            placement_epoch: new.gauge("collector_cluster_placement_epoch", "Epoch of the table of placement that this node goes by")?,
-            placement_keys: new.gauge("collector_cluster_placement_keys", "Keys that have a place in the table of placement")?,
-            placement_moves: new
-                .counter("collector_cluster_placement_moves_total", "Keys moved by tables of placement that this node has written")?,
-            load: new.gauge("collector_cluster_load", "Work in a minute that the keys held here take: samples, for scrapes")?,
-            load_ratio: new.register(Gauge::with_opts(
-                new.opts("collector_cluster_load_ratio", "The busiest node's load over the mean of all, as this node knows them"),
-            )?)?,
+            slots_refused: new.counter(
+                "collector_cluster_slots_refused_total",
+                "Slots not started because this node had stalled or the key had moved",
+            )?,
+            clock_offset: new.register(Gauge::with_opts(new.opts(
+                "collector_cluster_clock_offset_seconds",
+                "Offset of the wall clock from the clock that slots follow",
+            ))?)?,
+            placement_epoch: new
+                .gauge("collector_cluster_placement_epoch", "Epoch of the placement table in use")?,
+            placement_keys: new
+                .gauge("collector_cluster_placement_keys", "Keys listed in the placement table")?,
+            placement_moves: new.counter(
+                "collector_cluster_placement_moves_total",
+                "Keys moved by placement tables that this node wrote",
+            )?,
+            load: new.gauge(
+                "collector_cluster_load",
+                "Work per minute of the keys held by this node (samples, for scrapes)",
+            )?,
+            load_ratio: new.register(Gauge::with_opts(new.opts(
+                "collector_cluster_load_ratio",
+                "Ratio of the busiest node's load to the mean load, as seen by this node",
+            ))?)?,
             clock_skew: new.register(GaugeVec::new(
-                new.opts("collector_cluster_clock_skew_seconds", "By how much a live node's clock is ahead of this node's"),
+                new.opts(
+                    "collector_cluster_clock_skew_seconds",
+                    "How far a live peer's clock is ahead of this node's",
+                ),
                 &["peer"],
             )?)?,
             skews_shown: Mutex::default(),
@@ -217,8 +310,7 @@ impl Metrics {
     }
 
     fn with_constants(self, new: &Maker<'_>) -> Result<Self, prometheus::Error> {
-        let version =
-            new.gauge("cluster_node_gossip_proto_version", "Version of the protocol between peers")?;
+        let version = new.gauge("cluster_node_gossip_proto_version", "Version of the peer protocol")?;
         version.set(i64::from(Protocols::SPOKEN.newest()));
         // Alloy's name conflict alert uses a rate, so the series must exist before the first conflict.
         self.gossip_events.with_label_values(&["node_conflict"]);
@@ -373,19 +465,21 @@ type Total = (&'static str, &'static str, fn(&Counters) -> u64);
 const TOTALS: [Total; 12] = [
     ("collector_cluster_moves_in_total", "Keys taken over from a peer", |totals| totals.moves_in),
     ("collector_cluster_moves_out_total", "Keys that a peer took over", |totals| totals.moves_out),
-    ("collector_cluster_claims_total", "Keys claimed while nobody held them", |totals| totals.claims),
+    ("collector_cluster_claims_total", "Unowned keys claimed by this node", |totals| totals.claims),
     (
         "collector_cluster_claims_forced_total",
-        "Claims that went on without the answer of a live peer",
+        "Claims that proceeded without a response from a live peer",
         |totals| totals.claims_forced,
     ),
-    ("collector_cluster_wants_sent_total", "Keys asked for, repetitions included", |totals| {
+    ("collector_cluster_wants_sent_total", "Keys requested from peers, including retries", |totals| {
         totals.wants_sent
     }),
-    ("collector_cluster_busy_received_total", "Refusals because a peer's view differed", |totals| {
-        totals.busy_received
-    }),
-    ("collector_cluster_grants_resent_total", "Grants sent again for want of an acknowledgement", |totals| {
+    (
+        "collector_cluster_busy_received_total",
+        "Key requests rejected because a peer's view differed",
+        |totals| totals.busy_received,
+    ),
+    ("collector_cluster_grants_resent_total", "Grants resent because no acknowledgement arrived", |totals| {
         totals.grants_resent
     }),
     ("collector_cluster_grants_declined_total", "Grants that a peer declined", |totals| {
@@ -399,20 +493,22 @@ const TOTALS: [Total; 12] = [
         "Keys stopped because another node held them too",
         |totals| totals.duplicates_stopped,
     ),
-    ("collector_cluster_fences_total", "Times that this node was late and stopped all its keys", |totals| {
+    ("collector_cluster_fences_total", "Times that this node stalled and stopped all its keys", |totals| {
         totals.fences
     }),
-    ("collector_cluster_stale_messages_total", "Messages for or from an earlier life of a node", |totals| {
-        totals.stale_messages
-    }),
+    (
+        "collector_cluster_stale_messages_total",
+        "Messages addressed to or sent by an earlier incarnation of a node",
+        |totals| totals.stale_messages,
+    ),
 ];
 
 const HANDOVER: (&str, &str) =
-    ("collector_cluster_handover_seconds", "Time from the first want of a key to its start on this node");
+    ("collector_cluster_handover_seconds", "Time from the first request for a key to its start on this node");
 
 const GAP: (&str, &str) = (
     "collector_cluster_handover_gap_slots",
-    "Slots between the last one that the old owner of a key began and the first one that this node is to begin",
+    "Slots skipped between the previous owner's last slot and this node's first slot",
 );
 
 #[derive(Clone)]
@@ -517,7 +613,7 @@ mod tests {
     }
 
     #[test]
-    fn metrics_carry_the_cluster_name_and_the_state_as_in_alloy() {
+    fn metrics_use_alloy_cluster_name_and_state_labels() {
         let registry = Registry::new();
         let metrics = Metrics::new("blue", &registry).unwrap();
         metrics.nodes(State::Participant, |state| if state == State::Participant { 2 } else { 0 });
@@ -537,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn the_machines_totals_and_latencies_show_as_it_counted_them() {
+    fn ownership_counters_and_histograms_are_exported() {
         let registry = Registry::new();
         let metrics = Metrics::new("blue", &registry).unwrap();
         let mut counters = Counters {
@@ -567,7 +663,7 @@ mod tests {
     }
 
     #[test]
-    fn skews_are_those_of_the_live_nodes() {
+    fn clock_skew_is_exported_only_for_live_peers() {
         let registry = Registry::new();
         let metrics = Metrics::new("blue", &registry).unwrap();
         metrics.clock_skews([("a".into(), -1_500), ("b".into(), 3)].into_iter());
@@ -582,7 +678,7 @@ mod tests {
     }
 
     #[test]
-    fn one_registry_takes_one_cluster() {
+    fn second_cluster_on_one_registry_fails() {
         let registry = Registry::new();
         let _first = Metrics::new("blue", &registry).unwrap();
         assert!(Metrics::new("blue", &registry).is_err());

@@ -58,7 +58,8 @@ pub struct JoinAddress {
 /// An invalid join address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "join address \"{text}\": {problem}; write host, host:port or [ip6]:port, with dns+, dnssrv+ or dnssrvnoa+ before it if wanted"
+    "invalid join address \"{text}\": {problem}; expected host, host:port or [ip6]:port, optionally \
+     prefixed with dns+, dnssrv+ or dnssrvnoa+"
 )]
 pub struct JoinAddressError {
     text: String,
@@ -79,7 +80,7 @@ impl FromStr for JoinAddress {
         if host.contains(|character: char| {
             character.is_whitespace() || character.is_control() || character == '/'
         }) {
-            return Err(error("a host has no spaces or slashes"));
+            return Err(error("the host must not contain spaces or slashes"));
         }
         Ok(Self { text: text.to_owned(), lookup, host: host.to_owned(), port })
     }
@@ -124,10 +125,10 @@ fn prefix(text: &str) -> (Lookup, &str) {
 }
 
 fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
-    const BAD_PORT: &str = "the port is not a number from 1 to 65535";
+    const BAD_PORT: &str = "the port must be a number from 1 to 65535";
     let port = |text: &str| text.parse().ok().filter(|port| *port != 0).ok_or(BAD_PORT);
     if let Some(rest) = text.strip_prefix('[') {
-        let (host, rest) = rest.split_once(']').ok_or("the bracket is not closed")?;
+        let (host, rest) = rest.split_once(']').ok_or("the closing bracket is missing")?;
         return match rest.strip_prefix(':') {
             Some(text) => Ok((host, Some(port(text)?))),
             None if rest.is_empty() => Ok((host, None)),
@@ -160,7 +161,7 @@ impl ResolveError {
         let remedy = if absent {
             "check the name; for a Kubernetes headless service set publishNotReadyAddresses so that starting pods are found"
         } else {
-            "check the name servers in /etc/resolv.conf and whether this host reaches them"
+            "check the name servers in /etc/resolv.conf and that this host can reach them"
         };
         Self { absent, cause, step: Step::Dns, remedy: remedy.into() }
     }
@@ -218,7 +219,10 @@ impl Resolver {
     /// The lookup failed or found no address.
     pub async fn resolve(&self, address: &JoinAddress) -> Result<Vec<SocketAddr>, ResolveError> {
         let ips = timeout(LOOKUP_TIMEOUT, self.ips(address)).await.unwrap_or_else(|_| {
-            Err(ResolveError::dns(false, format!("DNS gave no answer within {} s", LOOKUP_TIMEOUT.as_secs())))
+            Err(ResolveError::dns(
+                false,
+                format!("the DNS lookup timed out after {} s", LOOKUP_TIMEOUT.as_secs()),
+            ))
         });
         Ok(self.addrs(ips?.into_iter().map(|ip| (ip, address.port))))
     }
@@ -283,12 +287,12 @@ impl Resolver {
 /// configuration error rather than as the absence of peers.
 async fn discovered(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u16>)>, ResolveError> {
     let found = timeout(DISCOVERY_TIMEOUT, discovery.peers()).await.unwrap_or_else(|_| {
-        let cause = format!("no answer within {} s", DISCOVERY_TIMEOUT.as_secs());
-        Err(DiscoveryError { cause, remedy: "check whether this host reaches the source".into() })
+        let cause = format!("timed out after {} s", DISCOVERY_TIMEOUT.as_secs());
+        Err(DiscoveryError { cause, remedy: "check that this host can reach the source".into() })
     });
     match found.map_err(ResolveError::discovery)? {
         nobody if nobody.is_empty() => Err(ResolveError::discovery(DiscoveryError {
-            cause: "it finds no peers, not even this node".to_owned(),
+            cause: "found no peers, not even this node".to_owned(),
             remedy: "check its namespace, selectors or filters".into(),
         })),
         found => Ok(found),

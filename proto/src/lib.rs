@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_has_the_bytes_of_the_specification() {
+    fn write_request_matches_specification_bytes() {
         let request = WriteRequest {
             timeseries: vec![TimeSeries {
                 labels: vec![label("a", "b")],
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_exemplars_and_histograms_have_the_field_numbers_that_receivers_expect() {
+    fn metadata_exemplars_and_histograms_use_standard_field_numbers() {
         let metadata = MetricMetadata {
             r#type: metric_metadata::MetricType::Summary.into(),
             metric_family_name: "m".into(),
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn exposed_families_have_the_field_numbers_that_exporters_use() {
+    fn metric_families_use_standard_field_numbers() {
         use crate::client::{
             Bucket, BucketSpan, Counter, Exemplar, Histogram, LabelPair, Metric, MetricFamily, MetricType,
             Quantile, Summary, Timestamp,
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_of_2_0_has_the_bytes_of_the_specification() {
+    fn write_v2_request_matches_specification_bytes() {
         use crate::write_v2::{Metadata, Request, Sample, TimeSeries};
         let request = Request {
             symbols: ["", "a", "b", "h"].map(str::to_owned).to_vec(),

@@ -162,7 +162,7 @@ impl<'a> Reader<'a> {
                 return Ok(value);
             }
         }
-        Err(Malformed("a number is cut off or too long"))
+        Err(Malformed("a varint is truncated or too long"))
     }
 
     /// Reads the next double of a packed field.
@@ -180,14 +180,14 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn bytes(&mut self) -> Result<Self, Malformed> {
         let len = usize::try_from(self.varint()?).map_err(|_| Malformed("a length is too large"))?;
-        let (bytes, rest) = self.rest.split_at_checked(len).ok_or(Malformed("a field is cut off"))?;
+        let (bytes, rest) = self.rest.split_at_checked(len).ok_or(Malformed("a field is truncated"))?;
         self.rest = rest;
         Ok(Self { rest: bytes, end: self.position() })
     }
 
     #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (taken, rest) = self.rest.split_first_chunk().ok_or(Malformed("a field is cut off"))?;
+        let (taken, rest) = self.rest.split_first_chunk().ok_or(Malformed("a field is truncated"))?;
         self.rest = rest;
         Ok(*taken)
     }
@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_read_with_their_places() {
+    fn fields_are_read_with_their_offsets() {
         let request = [0x0a, 3, 0x08, 0xac, 0x02, 0x11, 0, 0, 0, 0, 0, 0, 0xf0, 0x3f, 0x1d, 1, 2, 3, 4];
         let mut reader = Reader::new(&request);
         let (number, value) = reader.field().unwrap().unwrap();
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_or_absurd_is_an_error() {
+    fn truncated_or_invalid_input_is_an_error() {
         for bytes in [
             &[0x0a][..],
             &[0x0a, 5, 1],
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn zigzag_numbers_have_their_sign() {
+    fn zigzag_decoding_restores_sign() {
         assert_eq!([0, 1, 2, 3, u64::MAX].map(signed), [0, -1, 1, -2, i64::MIN]);
     }
 }

@@ -117,7 +117,7 @@ mod tests {
     use crate::wire::{Reader, Value};
 
     #[test]
-    fn what_is_written_is_read() {
+    fn written_fields_round_trip() {
         let mut out = Vec::new();
         number(1, 300, &mut out);
         fixed64(2, 7, &mut out);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_takes_as_few_bytes_as_it_needs_whatever_was_guessed() {
+    fn length_prefix_is_minimal_for_any_reserved_width() {
         for len in [0, 1, 127, 128, 20_000] {
             let mut expected = Vec::new();
             bytes(5, &vec![9; len], &mut expected);
@@ -141,13 +141,13 @@ mod tests {
                 let open = Open::new(5, width, &mut out);
                 out.resize(out.len() + len, 9);
                 open.close(&mut out);
-                assert_eq!(out, expected, "{len} bytes, {width} guessed");
+                assert_eq!(out, expected, "{len} bytes, {width} reserved");
             }
         }
     }
 
     #[test]
-    fn the_length_of_a_number_is_known_before() {
+    fn varint_len_matches_encoded_length() {
         for bits in 0..64 {
             for value in [(1_u64 << bits) - 1, 1 << bits] {
                 let mut out = Vec::new();

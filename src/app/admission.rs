@@ -110,7 +110,7 @@ impl Admission {
                 if is_settled || unsettled_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIMEOUT
                 {
                     if logged.is_some() {
-                        tracing::info!("discovery is complete; this node takes part in the cluster");
+                        tracing::info!("discovery is complete; joining the cluster as a participant");
                     }
                     return;
                 }
@@ -122,7 +122,8 @@ impl Admission {
                 tracing::warn!(
                     component_id = component,
                     cause,
-                    "timed out waiting for discovery; this node takes part with the targets that it has"
+                    "timed out waiting for discovery; joining the cluster with the targets discovered so \
+                     far"
                 );
                 return;
             }
@@ -136,7 +137,7 @@ impl Admission {
                     tracing::info!(
                         component_id = component,
                         cause,
-                        "discovery is incomplete on the other nodes too; this node does not wait for it"
+                        "discovery is also incomplete on the other nodes; not waiting for it"
                     );
                     return;
                 }
@@ -147,7 +148,7 @@ impl Admission {
                     tracing::warn!(
                         component_id = component,
                         cause,
-                        "this node is not ready and takes no targets until its discovery is complete"
+                        "node is not ready and accepts no targets until discovery is complete"
                     );
                 }
             }
@@ -212,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_is_ahead_unless_it_is_idle_or_fails_in_the_same_way() {
+    fn peer_is_ahead_unless_idle_or_failing_identically() {
         let own = [IncompleteDiscovery { component: "a".into(), cause: "403".into(), targets: 1 }];
         let failing = |id: &str, targets| Report { idle: false, incomplete: [(id.into(), targets)].into() };
         assert!(Report::default().is_ahead_of(&own));

@@ -1,4 +1,4 @@
-//! Configures the cluster node from the command line: its name, addresses and peer discovery. `trust` handles
+//! Configures the cluster node from the command line: its name, addresses and peer discovery. `credentials` handles
 //! credentials.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -72,19 +72,19 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
         let parsed =
             given.parse().or_else(|_| given.parse().map(|ip: IpAddr| SocketAddr::new(ip, listening.port())));
         return parsed.with_context(|| {
-            format!("--cluster.advertise-address={given} is no IP address with an optional port")
+            format!("--cluster.advertise-address={given} is not an IP address with an optional port")
         });
     }
     if !listening.ip().is_unspecified() {
         return Ok(listening);
     }
     let interfaces = if_addrs::get_if_addrs()
-        .context("can't list the network interfaces; set --cluster.advertise-address")?;
+        .context("failed to list network interfaces; set --cluster.advertise-address")?;
     let named = choose(&interfaces, &flags.advertise_interfaces);
     let routed = || {
         let ip = routed()?;
         let wanted = flags.advertise_interfaces.join(", ");
-        tracing::warn!(%ip, "none of the interfaces {wanted} has an address; this node is reached by the one that it sends from");
+        tracing::warn!(%ip, interfaces = %wanted, "no configured interface has an address; advertising the source address of the default route");
         Some(ip)
     };
     match named.or_else(routed) {
@@ -96,8 +96,8 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
                 .map(|interface| &*interface.name)
                 .collect();
             bail!(
-                "none of the interfaces {} has an address to advertise (there are: {}); name one with --cluster.advertise-interfaces, or set \
-                 --cluster.advertise-address",
+                "none of the interfaces {} has an address to advertise (available: {}); set \
+                 --cluster.advertise-interfaces or --cluster.advertise-address",
                 flags.advertise_interfaces.join(", "),
                 if found.is_empty() { "none".to_owned() } else { found.join(", ") }
             )

@@ -76,7 +76,7 @@ mod tests {
     use prometheus::{GaugeVec, Opts};
 
     #[test]
-    fn receivers_count_once_they_have_acknowledged_something_and_without_secrets() {
+    fn lists_destinations_after_first_delivery_without_secrets() {
         let gauge = GaugeVec::new(Opts::new(ACKNOWLEDGED[0].0, "…"), &["remote_name", "url"]).unwrap();
         gauge.with_label_values(&["a", "http://127.0.0.1:9090/api/v1/write"]).set(1.7e9);
         gauge.with_label_values(&["b", "https://user:hunter2@mimir.example/push"]).set(1.7e9);

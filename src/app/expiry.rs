@@ -1,5 +1,5 @@
 //! Exposes the validity of this node's certificate as metrics, and logs a daily warning when it is due for
-//! renewal. A renewed certificate is used without a restart; see `trust`.
+//! renewal. A renewed certificate is used without a restart; see `credentials`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,11 +28,11 @@ pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus:
     };
     let begin = gauge(
         "collector_cluster_certificate_not_before_timestamp_seconds",
-        "From when on the certificate that this node shows to the others is good.",
+        "Start of the validity period of this node's cluster certificate, in Unix seconds.",
     )?;
     let end = gauge(
         "collector_cluster_certificate_not_after_timestamp_seconds",
-        "Until when the certificate that this node shows to the others is good.",
+        "End of the validity period of this node's cluster certificate, in Unix seconds.",
     )?;
     tokio::spawn(async move {
         let mut reminder = Reminder::default();
@@ -44,7 +44,7 @@ pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus:
                 tracing::warn!(
                     expires = %jiff::Timestamp::from_second(seconds(validity.end)).unwrap_or_default(),
                     remedy = "renew --cluster.tls-cert-path; no restart is needed",
-                    "this node's certificate expires soon or has expired: the other nodes refuse it then"
+                    "node certificate expires soon or has expired; peers reject expired certificates"
                 );
             }
             tokio::time::sleep(LOOK).await;
@@ -94,17 +94,17 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_reminded_of_each_day_from_two_weeks_before_its_end() {
+    fn warns_daily_from_two_weeks_before_expiry() {
         assert_eq!(reminders(|_| validity(90), 95), (76..95).collect::<Vec<_>>());
     }
 
     #[test]
-    fn one_that_is_renewed_every_few_days_is_reminded_of_in_its_last_third() {
+    fn short_lived_certificate_warns_in_last_third() {
         assert_eq!(reminders(|_| validity(6), 7), [4, 5, 6]);
     }
 
     #[test]
-    fn a_new_one_ends_it() {
+    fn renewal_stops_warnings() {
         assert_eq!(reminders(|hour| validity(if hour < 80 * 24 { 90 } else { 180 }), 95), [76, 77, 78, 79]);
     }
 }

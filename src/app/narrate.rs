@@ -42,7 +42,7 @@ async fn share(targets: &TargetBoard) -> String {
             return format!("owns {owned} of {known} targets");
         }
         if tokio::time::Instant::now() > deadline {
-            return format!("owns none of {known} targets so far; `collector cluster nodes` says why");
+            return format!("owns none of {known} targets yet; run `collector cluster nodes` to see why");
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -62,13 +62,13 @@ fn sentence(event: &JoinEvent) -> String {
             format!("{peer} failed at step {}: {cause}; {remedy}", step.as_str())
         }
         JoinEvent::Waiting { unaccounted } if unaccounted.is_empty() => {
-            "waiting for the other nodes, which are still looking around".to_owned()
+            "waiting for the other nodes, which are still discovering peers".to_owned()
         }
         JoinEvent::Waiting { unaccounted } => {
-            format!("no node was reached at {}; trying again", unaccounted.join(", "))
+            format!("no node is reachable at {}; retrying", unaccounted.join(", "))
         }
         JoinEvent::Ring { nodes: 1, new_cluster: true, .. } => {
-            "started a new cluster: no other node was reached".to_owned()
+            "started a new cluster: no other node is reachable".to_owned()
         }
         JoinEvent::Ring { nodes, same_config, new_cluster } => {
             let how = if *new_cluster { "started" } else { "joined" };
@@ -76,10 +76,10 @@ fn sentence(event: &JoinEvent) -> String {
             format!("{how} a cluster of {nodes} nodes, {same} with this configuration")
         }
         JoinEvent::BelowSize { participants, wanted } => {
-            format!("waiting for the cluster to have {wanted} nodes; there are {participants}")
+            format!("waiting for the cluster to reach {wanted} nodes; it has {participants}")
         }
-        JoinEvent::Admitting => "ready to take targets".to_owned(),
-        JoinEvent::Superseded { cause } => format!("lost the place in the cluster: {cause}"),
+        JoinEvent::Admitting => "ready to accept targets".to_owned(),
+        JoinEvent::Superseded { cause } => format!("lost cluster membership: {cause}"),
         other => format!("{other:?}"),
     }
 }

@@ -81,7 +81,8 @@ impl Trust {
     /// # Errors
     /// A metric is already registered.
     pub fn watch(self, cluster: Cluster, registry: &Registry) -> Result<()> {
-        let help = "1 while a file with certificates or the key has changed and is of no use, so that the last good content stays in force.";
+        let help = "1 if a certificate or key file has changed and is invalid, so the last valid content is \
+             still in use.";
         let stale = IntGaugeVec::new(Opts::new("collector_cluster_credentials_stale", help), &["kind"])?;
         registry.register(Box::new(stale.clone()))?;
         if let Some(tls) = self.tls {
@@ -118,10 +119,7 @@ where
             Ok(renewed) => {
                 if let Some(renewed) = renewed {
                     renew(renewed);
-                    tracing::info!(
-                        kind,
-                        "credentials of the cluster have changed and are in use for new connections"
-                    );
+                    tracing::info!(kind, "cluster credentials reloaded; new connections use them");
                 }
                 failures = 0;
             }
@@ -131,7 +129,7 @@ where
                     tracing::warn!(
                         kind,
                         error = format!("{error:#}"),
-                        "credentials of the cluster are of no use; the last good ones stay in force"
+                        "cluster credentials are invalid; keeping the last valid ones"
                     );
                 }
             }
@@ -161,14 +159,14 @@ impl KeyFile {
     fn read(&mut self) -> Result<Key> {
         let shown = self.path.display();
         let found = std::fs::metadata(&self.path)
-            .with_context(|| format!("can't read --cluster.key-file {shown}"))?;
+            .with_context(|| format!("failed to read --cluster.key-file {shown}"))?;
         // Allow for line endings of any kind, and for UTF-16.
         let limit = 2 * (MAX_KEYS * (MAX_KEY_BYTES + 2) + 1);
         if found.len() > limit as u64 {
             bail!("--cluster.key-file {shown} has {} bytes; a key has at most {MAX_KEY_BYTES}", found.len());
         }
-        let content =
-            std::fs::read(&self.path).with_context(|| format!("can't read --cluster.key-file {shown}"))?;
+        let content = std::fs::read(&self.path)
+            .with_context(|| format!("failed to read --cluster.key-file {shown}"))?;
         let key = Key::new(&content).with_context(|| format!("--cluster.key-file {shown}"))?;
         self.seen = stamp(&found);
         Ok(key)
@@ -177,7 +175,7 @@ impl KeyFile {
     /// The key if the file has changed since it was read.
     fn changed(&mut self) -> Result<Option<Key>> {
         let found = std::fs::metadata(&self.path)
-            .with_context(|| format!("can't read --cluster.key-file {}", self.path.display()))?;
+            .with_context(|| format!("failed to read --cluster.key-file {}", self.path.display()))?;
         if stamp(&found) == self.seen { Ok(None) } else { self.read().map(Some) }
     }
 }

@@ -57,8 +57,8 @@ impl Convert {
         }
         if report.has_errors() && !self.bypass_errors {
             eprintln!(
-                "Nothing was written, as the result would lack what the errors name. \
-                 With --bypass-errors it is written all the same."
+                "No output was written because parts of the file could not be converted. Use \
+                 --bypass-errors to write it anyway."
             );
             return Ok(ExitCode::FAILURE);
         }

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_shown_with_three_lines_around_it() {
+    fn change_has_three_lines_of_context() {
         let difference =
             unified(["a.alloy", "b.alloy"], "1\n2\n3\n4\n5\n6\n7\n8\n9\n", "1\n2\n3\n4\nfive\n6\n7\n8\n9\n");
         assert_eq!(
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_apart_are_shown_apart() {
+    fn distant_changes_get_separate_hunks() {
         let old: String = (1..=20).map(|line| format!("{line}\n")).collect();
         let difference =
             unified(["a", "b"], &old, &old.replace("2\n3\n", "2\n").replace("15\n", "15\nnew\n"));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_newline_and_an_empty_text_are_told() {
+    fn handles_missing_newline_and_empty_input() {
         assert!(
             unified(["a", "b"], "b", "b\n").ends_with("@@ -1 +1 @@\n-b\n\\ No newline at end of file\n+b\n")
         );

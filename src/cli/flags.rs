@@ -53,7 +53,7 @@ pub struct RunFlags {
         long = "storage.path",
         env = "COLLECTOR_STORAGE_PATH",
         default_value = "data-alloy/",
-        value_name = "FOLDER"
+        value_name = "DIR"
     )]
     pub storage_path: PathBuf,
     /// Minimum stability level of the components and features that may be used
@@ -161,7 +161,7 @@ pub struct ClusterFlags {
     /// limit
     #[arg(long = "cluster.discovery-timeout", env = "COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
     pub discovery_timeout: Duration,
-    /// Speak TLS with the other nodes, and let nobody join without a certificate of the same authority
+    /// Use TLS between nodes, and reject nodes without a certificate from the same CA
     #[arg(long = "cluster.enable-tls", env = "COLLECTOR_CLUSTER_ENABLE_TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
     pub enable_tls: Option<bool>,
     /// File with the CA certificate
@@ -208,9 +208,10 @@ impl RunFlags {
         let guarded = cluster.key_file.is_some() || cluster.tls() || cluster.insecure;
         if cluster.enabled && !guarded && !binds_loopback(&self.listen_addr) {
             bail!(
-                "clustering on {}, which others can reach, would let anybody join: give --cluster.key-file=FILE (a key that all nodes \
-                 share) or --cluster.enable-tls with --cluster.tls-ca-path, --cluster.tls-cert-path and --cluster.tls-key-path \
-                 (certificates of one authority), or listen on 127.0.0.1, or accept the risk with --cluster.insecure",
+                "clustering on the non-loopback address {} would let any host join: set \
+                 --cluster.key-file=FILE (a key shared by all nodes), or --cluster.enable-tls with \
+                 --cluster.tls-ca-path, --cluster.tls-cert-path and --cluster.tls-key-path (certificates \
+                 from one CA), or listen on 127.0.0.1, or accept the risk with --cluster.insecure",
                 self.listen_addr
             );
         }
@@ -245,7 +246,8 @@ impl ClusterFlags {
     fn check(&self) -> Result<()> {
         if !self.join_addresses.is_empty() && !self.discover_peers.is_empty() {
             bail!(
-                "--cluster.join-addresses (or --peers) and --cluster.discover-peers exclude each other; leave one of them out"
+                "--cluster.join-addresses (or --peers) and --cluster.discover-peers are mutually \
+                 exclusive; remove one of them"
             );
         }
         let files = [
@@ -257,7 +259,7 @@ impl ClusterFlags {
             let missing: Vec<&str> =
                 files.iter().filter(|(_, path)| path.is_none()).map(|(flag, _)| *flag).collect();
             if !missing.is_empty() {
-                bail!("--cluster.enable-tls needs {} too", missing.join(", "));
+                bail!("--cluster.enable-tls also requires {}", missing.join(", "));
             }
         }
         let given = files
@@ -268,7 +270,8 @@ impl ClusterFlags {
             // An explicit `--cluster.enable-tls=false` allows the other TLS flags to stay.
             Some((flag, _)) if self.enable_tls.is_none() => {
                 bail!(
-                    "{flag} has no effect without --cluster.enable-tls; give that too, or --cluster.enable-tls=false"
+                    "{flag} has no effect without --cluster.enable-tls; add that flag, or set \
+                     --cluster.enable-tls=false"
                 )
             }
             _ => Ok(()),
@@ -299,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_alloys_and_pass() {
+    fn defaults_match_alloy_and_are_valid() {
         let flags = parse(&[]);
         flags.check().unwrap();
         assert_eq!(flags.listen_addr, "127.0.0.1:12345");
@@ -310,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn every_boolean_is_given_as_in_go() {
+    fn booleans_accept_go_syntax() {
         let mut command = Flags::command();
         command.build();
         let optional = |flag: &&clap::Arg| flag.get_num_args().is_some_and(|range| range.min_values() == 0);
@@ -376,7 +379,7 @@ mod tests {
     ];
 
     #[test]
-    fn every_flag_of_alloy_is_known() {
+    fn accepts_every_alloy_flag() {
         let command = Flags::command();
         let known: Vec<&str> = command.get_opts().filter_map(clap::Arg::get_long).collect();
         let others = [
@@ -390,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_value_is_none() {
+    fn empty_value_is_treated_as_unset() {
         let empty = [
             "node-name",
             "advertise-address",
@@ -411,10 +414,10 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_without_its_feature_is_refused_by_name_with_what_to_do() {
+    fn unsupported_flag_is_rejected_with_an_alternative() {
         for (flag, instead) in [
             ("--server.http.enable-graphql", "/api/v0/web/components"),
-            ("--server.http.enable-graphql-playground", "leave it out"),
+            ("--server.http.enable-graphql-playground", "remove it"),
             ("--config.format=static", "collector convert --source-format=static"),
             ("--config.format=promtail", "collector convert --source-format=promtail"),
         ] {
@@ -423,12 +426,12 @@ mod tests {
             assert!(error.starts_with(flag), "{error}");
         }
         assert!(
-            parse(&["--config.format=toml"]).check().unwrap_err().to_string().contains("no known format")
+            parse(&["--config.format=toml"]).check().unwrap_err().to_string().contains("not a known format")
         );
     }
 
     #[test]
-    fn a_flag_whose_wish_is_fulfilled_anyway_is_accepted() {
+    fn harmless_unimplemented_flags_are_accepted() {
         let flags = [
             "--disable-reporting",
             "--server.http.enable-pprof=false",
@@ -446,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_cluster_off_loopback_is_refused_and_names_the_ways_out() {
+    fn unsecured_cluster_off_loopback_is_rejected() {
         let error = parse(&["--cluster.enabled", "--server.http.listen-addr=0.0.0.0:12345"])
             .check()
             .unwrap_err()
@@ -476,7 +479,7 @@ mod tests {
     ];
 
     #[test]
-    fn tls_needs_all_its_files_and_files_need_tls() {
+    fn tls_flag_and_tls_files_require_each_other() {
         assert!(parse(&TLS).cluster.tls());
         parse(&TLS).check().unwrap();
         for missing in &TLS[1..] {
@@ -495,13 +498,13 @@ mod tests {
     }
 
     #[test]
-    fn peers_are_named_or_discovered() {
+    fn join_addresses_and_discovery_are_exclusive() {
         let error =
             parse(&["--cluster.discover-peers=provider=k8s token=hunter2", "--cluster.join-addresses=a"])
                 .check()
                 .unwrap_err();
         assert!(
-            error.to_string().contains("exclude each other") && !error.to_string().contains("hunter2"),
+            error.to_string().contains("mutually exclusive") && !error.to_string().contains("hunter2"),
             "{error}"
         );
         parse(&["--cluster.discover-peers=provider=k8s"]).check().unwrap();

@@ -55,7 +55,7 @@ impl Fmt {
     /// Formats one input, and returns whether it succeeded.
     fn one(&self, input: &Input) -> Result<bool> {
         if self.write && input.file.is_none() {
-            bail!("-w needs a file to write to; standard input has none");
+            bail!("-w requires a file; it cannot be used with standard input");
         }
         let formatted = match syntax::format(&input.name, &input.text) {
             Ok(formatted) => formatted,
@@ -73,7 +73,7 @@ impl Fmt {
         }
         if self.test {
             if differs {
-                eprintln!("{} is not formatted; `collector fmt -w` does it", input.name);
+                eprintln!("{} is not formatted; run `collector fmt -w`", input.name);
             }
             return Ok(!differs);
         }
@@ -90,12 +90,12 @@ impl Fmt {
 fn inputs(named: &Path) -> Result<Vec<Result<Input>>> {
     if named.as_os_str() == "-" {
         let mut bytes = Vec::new();
-        std::io::stdin().read_to_end(&mut bytes).context("can't read standard input")?;
+        std::io::stdin().read_to_end(&mut bytes).context("failed to read standard input")?;
         return Ok(vec![input(None, STDIN.to_owned(), &bytes)]);
     }
     let files = if named.is_dir() { configurations(named)? } else { vec![named.to_owned()] };
     let read = |file: PathBuf| {
-        let bytes = std::fs::read(&file).with_context(|| format!("can't read {}", file.display()))?;
+        let bytes = std::fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?;
         let name = file.display().to_string();
         input(Some(file), name, &bytes)
     };
@@ -113,7 +113,7 @@ fn configurations(folder: &Path) -> Result<Vec<PathBuf>> {
     let runtime::Listed { files, skipped } = runtime::files_of(folder)?;
     for file in skipped {
         eprintln!(
-            "Warning: {} is left out: only names that end in .alloy, in lower case, are read",
+            "Warning: skipping {}: only files with the lowercase extension .alloy are read",
             file.display()
         );
     }
@@ -135,7 +135,7 @@ fn replace(file: &Path, text: &str) -> Result<()> {
         }
         written
     };
-    changed().with_context(|| format!("can't write {}", file.display()))
+    changed().with_context(|| format!("failed to write {}", file.display()))
 }
 
 fn report(diagnostics: &Diagnostics, input: &Input) {
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_difference_is_one_that_patch_reads() {
+    fn diff_is_in_unified_format() {
         let difference = unified(["a.alloy", "a.alloy (formatted)"], "logging{\n}\n", "logging { }\n");
         assert_eq!(
             difference,
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_stays_a_link_and_rights_stay() {
+    fn replace_preserves_symlinks_and_permissions() {
         use std::os::unix::fs::{PermissionsExt as _, symlink};
         let folder = tempfile::tempdir().unwrap();
         let (file, link) = (folder.path().join("real.alloy"), folder.path().join("link.alloy"));

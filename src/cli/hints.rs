@@ -23,7 +23,8 @@ const FLAGS: &[(&[&str], &str)] = &[
             "quiet",
             "q",
         ],
-        "set the level in the configuration, `logging { level = \"debug\" }`, or while it runs with `collector log-level debug`",
+        "set the level in the configuration with `logging { level = \"debug\" }`, or at run time with \
+         `collector log-level debug`",
     ),
     (
         &["log.format", "log-format", "loggerFormat"],
@@ -31,11 +32,11 @@ const FLAGS: &[(&[&str], &str)] = &[
     ),
     (
         &["config.file", "config", "c", "f", "file", "config-file"],
-        "the configuration is named without a flag: `collector run FILE`",
+        "pass the configuration as an argument: `collector run FILE`",
     ),
     (
         &["promscrape.config", "remoteWrite.url"],
-        "it is written in the configuration, see `prometheus.scrape` and `prometheus.remote_write`",
+        "set this in the configuration; see `prometheus.scrape` and `prometheus.remote_write`",
     ),
     (
         &[
@@ -49,27 +50,28 @@ const FLAGS: &[(&[&str], &str)] = &[
             "port",
             "p",
         ],
-        "the address is `--server.http.listen-addr=HOST:PORT`",
+        "set the address with `--server.http.listen-addr=HOST:PORT`",
     ),
     (
         &["storage.tsdb.path", "storage.agent.path", "remoteWrite.tmpDataPath", "data", "data-dir"],
-        "the folder is `--storage.path=FOLDER`",
+        "set the directory with `--storage.path=DIR`",
     ),
-    (&["web.enable-lifecycle", "server.http.enable-reload"], "leave it out: /-/reload is always there"),
+    (&["web.enable-lifecycle", "server.http.enable-reload"], "remove the flag: /-/reload is always enabled"),
     (
         &["config.expand-env", "config.enable-env", "envflag.enable"],
-        "leave it out: the configuration has `sys.env(\"NAME\")`, and each flag is a variable",
+        "remove the flag: use `sys.env(\"NAME\")` in the configuration; every flag also has an \
+         environment variable",
     ),
     (
         &["dryRun", "dry-run", "config.check", "check", "test"],
         "to check a configuration: `collector validate FILE`",
     ),
-    (&["cluster.peers", "peers"], "the nodes are `--cluster.join-addresses=HOST:PORT`"),
+    (&["cluster.peers", "peers"], "list the nodes with `--cluster.join-addresses=HOST:PORT`"),
     (
         &["cluster.listen-address", "server.grpc.listen-addr"],
-        "leave it out: the cluster uses the address of `--server.http.listen-addr`",
+        "remove the flag: the cluster uses the address of `--server.http.listen-addr`",
     ),
-    (&["web.config.file"], "leave it out: certificates are those of `--cluster.enable-tls`"),
+    (&["web.config.file"], "remove the flag: configure certificates with `--cluster.enable-tls`"),
 ];
 
 /// Commands of other collectors and common guesses, each with a hint.
@@ -82,18 +84,19 @@ const COMMANDS: &[(&[&str], &str)] = &[
     ),
     (
         &["reload"],
-        "send the process a SIGHUP, or ask for http://127.0.0.1:12345/-/reload; a changed file is loaded by itself",
+        "send SIGHUP to the process, or request http://127.0.0.1:12345/-/reload; changed files are \
+         reloaded automatically",
     ),
-    (&["stop"], "send the process a SIGTERM"),
+    (&["stop"], "send SIGTERM to the process"),
     (
         &["logs"],
-        "the log goes to standard error of the collector that runs; `collector log-level` changes how much it says",
+        "a running collector logs to standard error; use `collector log-level` to change the verbosity",
     ),
     (
         &["init", "example", "new"],
-        "docs/quickstart.md has a configuration to begin with; `collector demo` needs none",
+        "docs/quickstart.md has a starter configuration; `collector demo` needs none",
     ),
-    (&["gql", "otel"], "of Alloy's commands there are run, fmt and validate"),
+    (&["gql", "otel"], "the supported Alloy commands are run, fmt and validate"),
 ];
 
 /// Replaces clap's suggestions in an error with hints. `command` must have been built.
@@ -136,8 +139,10 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
     let wrong = text(error, ContextKind::InvalidArg)?;
     let used = used(arguments, command);
     if !wrong.starts_with('-') {
-        return (used.get_name() == "run" || used.get_name() == "join")
-            .then(|| "one file or folder is run; put several files in a folder and name that".to_owned());
+        return (used.get_name() == "run" || used.get_name() == "join").then(|| {
+            "only one file or directory can be run; put multiple files in a directory and pass its path"
+                .to_owned()
+        });
     }
     // clap parses `-verbose` as several short flags.
     let typed = arguments
@@ -210,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_commands_are_answered_with_the_whole_line_that_works() {
+    fn invalid_command_suggests_a_full_command_line() {
         for (line, hint) in [
             ("collector one.alloy", "tip: did you mean `collector run one.alloy`?"),
             ("collector rnu one.alloy", "tip: did you mean `collector run one.alloy`?"),
@@ -231,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_flags_are_answered_with_what_is_meant_or_with_nothing() {
+    fn unknown_flag_gets_a_relevant_hint_or_none() {
         for (line, hint) in [
             ("collector run --log.level=debug x.alloy", "`logging { level = \"debug\" }`"),
             ("collector run --verbose x.alloy", "`collector log-level debug`"),
@@ -247,12 +252,12 @@ mod tests {
                 "collector validate --server.http.listen-adr=1 x.alloy",
                 "did you mean `--server.http.listen-addr`?",
             ),
-            ("collector run a.alloy b.alloy", "put several files in a folder"),
+            ("collector run a.alloy b.alloy", "put multiple files in a directory"),
         ] {
             let answer = answer(line);
             assert!(answer.contains(hint) && answer.matches("tip:").count() == 1, "{line}\n{answer}");
             let usage = answer.split("Usage: ").nth(1).unwrap();
-            assert!(!usage.starts_with("collector run --"), "a flag that was guessed: {answer}");
+            assert!(!usage.starts_with("collector run --"), "usage contains a guessed flag: {answer}");
         }
         for line in
             ["collector run --colour x.alloy", "collector run --what.ever x.alloy", "collector nonsense"]

@@ -24,11 +24,11 @@ Examples:
   collector loadtest                                    60 targets of 500 series every 2 s; a node joins, one leaves, one is killed
   collector loadtest --targets 300 --mix 90%:500,9%:5000,1%:100000 --interval 15s --for 5m
   collector loadtest --alloy /usr/bin/alloy             the same with Grafana Alloy, side by side
-  collector loadtest --scenario rolling-restart.yaml    what the file says; flags of the load go before it
+  collector loadtest --scenario rolling-restart.yaml    run a scenario file; load flags override it
   collector loadtest chaos --seed 1-10                  ten random schedules of overlapping failures
-  collector loadtest targets --listen 0.0.0.0:9100      only the targets, for a cluster elsewhere
+  collector loadtest targets --listen 0.0.0.0:9100      serve only the targets, for an external cluster
 
-Exit codes: 0 all promises kept, 1 one was broken or something could not run, 2 wrong usage or a broken scenario, 130 Ctrl-C.";
+Exit codes: 0 all guarantees held, 1 a guarantee was violated or the run failed, 2 invalid usage or scenario, 130 Ctrl-C.";
 
 /// By default: 60 targets of 500 series every 2 s, three nodes, and the scenario of `collector demo`
 #[derive(Args)]
@@ -64,7 +64,7 @@ pub struct Options {
     #[arg(long = "node-env", value_name = "NAME=VALUE", value_parser = variable)]
     node_env: Vec<(String, String)>,
     /// Keep configurations, logs and storage in this directory
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Grafana Alloy binary; the scenario is repeated with Alloy nodes and the results are compared
     #[arg(long, value_name = "PATH", value_parser = absolute)]
@@ -106,7 +106,7 @@ enum Alone {
         #[command(flatten)]
         lines: LogLines,
         /// Keep configuration, logs and storage in this directory
-        #[arg(long, value_name = "FOLDER")]
+        #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
         /// Grafana Alloy binary; the test is repeated with Alloy
         #[arg(long, value_name = "PATH", value_parser = absolute)]
@@ -154,7 +154,7 @@ struct Endurance {
     #[arg(long = "for", value_parser = go_duration, value_name = "DURATION", default_value = "2h")]
     for_: Duration,
     /// Keep configurations, logs and storage in this directory
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
@@ -168,7 +168,8 @@ impl Endurance {
     fn execute(self) -> Result<ExitCode> {
         if !(10 * 60..=12 * 3600).contains(&self.for_.as_secs()) {
             return Ok(usage(
-                &"--for must be from 10m, in which the steps fit, to 12h, which the judge remembers",
+                &"--for must be between 10m, which the steps need, and 12h, which is the verifier's \
+                     history limit",
             ));
         }
         let options = EngineOptions {
@@ -270,7 +271,7 @@ fn variable(text: &str) -> Result<(String, String), String> {
     let (name, value) = text
         .split_once('=')
         .filter(|(name, _)| !name.is_empty())
-        .ok_or("write NAME=VALUE, such as RUST_BACKTRACE=1")?;
+        .ok_or("expected NAME=VALUE, such as RUST_BACKTRACE=1")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -283,5 +284,5 @@ fn program(text: &str) -> Result<PathBuf, &'static str> {
     absolute(text)
         .ok()
         .filter(|path| path.is_file())
-        .ok_or("there is no such file; give the path of a collector's binary")
+        .ok_or("no such file; pass the path of a collector binary")
 }

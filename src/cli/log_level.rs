@@ -45,7 +45,7 @@ impl LogLevel {
     pub fn execute(self) -> Result<ExitCode> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let now = runtime.block_on(self.ask())?;
-        println!("{}", sentence(&now["data"]).context("--server does not answer like a collector")?);
+        println!("{}", sentence(&now["data"]).context("--server is not a collector: unexpected response")?);
         Ok(ExitCode::SUCCESS)
     }
 
@@ -58,10 +58,11 @@ impl LogLevel {
                     http::Request::put(url(&self.server, &format!("?level={level}&for={lasting}")))
                 }
             };
-        let request = request.body(Bytes::new().into()).context("--server is neither HOST:PORT nor a URL")?;
+        let request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;
         let options = ClientOptions { timeout: Some(PATIENCE), ..ClientOptions::default() };
         let answer = Client::new(&HttpClientConfig::default(), options)?.send(request).await;
-        let answer = answer.map_err(|error| anyhow!("{error}; does a collector run at --server?"))?;
+        let answer =
+            answer.map_err(|error| anyhow!("{error}; check that a collector is running at --server"))?;
         let status = answer.status();
         let body = read_body(answer, MAX_ANSWER).await?;
         let body: Option<Value> = serde_json::from_slice(&body).ok();
@@ -71,11 +72,12 @@ impl LogLevel {
                 bail!("{}", body["error"].as_str().unwrap_or_default())
             }
             _ if status == http::StatusCode::UNAUTHORIZED => {
-                bail!(
-                    "--server wants a login, or another one: write it as --server http://USER:PASSWORD@HOST:PORT"
-                )
+                bail!("--server requires valid credentials: use --server http://USER:PASSWORD@HOST:PORT")
             }
-            _ => bail!("--server answered {status}; it is no collector, or one that can't change its level"),
+            _ => bail!(
+                "--server responded with {status}; it is not a collector, or it does not support changing \
+                 the log level"
+            ),
         }
     }
 }
@@ -100,7 +102,7 @@ fn sentence(now: &Value) -> Option<String> {
             format!("{level} for {}, then {configured}", syntax::format_duration(Duration::from_secs(left)))
         }
         None if level == configured => level.to_owned(),
-        None => format!("{level} until the next start, then {configured}"),
+        None => format!("{level} until the next restart, then {configured}"),
     })
 }
 
@@ -109,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_needs_no_port() {
+    fn server_port_is_optional() {
         for (server, base) in [
             ("localhost", "http://localhost:12345"),
             ("10.0.0.1:80", "http://10.0.0.1:80"),

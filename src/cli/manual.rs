@@ -20,7 +20,7 @@ pub struct Man {
     /// Command to document, such as `run` [default: the whole program]
     command: Option<String>,
     /// Write one page per command to this directory, instead of one page to standard output
-    #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
+    #[arg(long, value_name = "DIR", conflicts_with = "command")]
     folder: Option<PathBuf>,
 }
 
@@ -38,14 +38,13 @@ impl Man {
         if let Some(folder) = self.folder {
             std::fs::create_dir_all(&folder)
                 .and_then(|()| clap_mangen::generate_to(command, &folder))
-                .with_context(|| format!("can't write to {}", folder.display()))?;
+                .with_context(|| format!("failed to write to {}", folder.display()))?;
             return Ok(ExitCode::SUCCESS);
         }
         command.build();
         if let Some(name) = self.command {
             let known = command.find_subcommand(&name).cloned();
-            command = known
-                .with_context(|| format!("there is no command {name:?}; `collector --help` lists them"))?;
+            command = known.with_context(|| format!("unknown command {name:?}; see `collector --help`"))?;
         }
         let mut page = Vec::new();
         clap_mangen::Man::new(command).render(&mut page)?;

@@ -37,15 +37,15 @@ pub use run::colour;
 const EXAMPLES: &str = "\
 Examples:
   collector run config.alloy                        run one collector
-  collector join --peers 10.0.0.1:12345 config.alloy  run a node of a cluster that shares the scraping
-  collector cluster nodes                           see who is in the cluster of the node on this machine
-  collector demo                                    see a cluster at work, without any configuration
-  collector loadtest --targets 500 --interval 15s   see what a load costs, and what changes of the cluster do to it
+  collector join --peers 10.0.0.1:12345 config.alloy  run a node of a scraping cluster
+  collector cluster nodes                           list the members of the local node's cluster
+  collector demo                                    run a demo cluster, without any configuration
+  collector loadtest --targets 500 --interval 15s   measure a load and the effect of cluster changes
 
-Every flag can be given as an environment variable: --server.http.listen-addr is COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
+Every flag can be set with an environment variable: --server.http.listen-addr is COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
 
 #[derive(Parser)]
-#[command(name = "collector", version = crate::release::LINE.as_str(), about = "A telemetry collector: a drop-in for Grafana Alloy with a clustered scraping service")]
+#[command(name = "collector", version = crate::release::LINE.as_str(), about = "A telemetry collector: a drop-in replacement for Grafana Alloy with clustered scraping")]
 #[command(after_help = EXAMPLES, max_term_width = 110, arg_required_else_help = true)]
 // As with Go's flags, the last occurrence wins, so appended flags override earlier ones.
 #[command(args_override_self = true)]
@@ -187,18 +187,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_well_formed() {
+    fn cli_definition_is_valid() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn a_cause_is_told_once() {
-        let cause = || std::io::Error::other("no room");
-        let what = "can't write to x".to_owned();
+    fn error_cause_is_printed_once() {
+        let cause = || std::io::Error::other("disk full");
+        let what = "cannot write to x".to_owned();
         let named = ::loadtest::local_cluster::ClusterError::System { what, source: cause() };
-        assert_eq!(with_causes(&named.into()), "cluster: can't write to x: no room");
-        let wrapped = anyhow::Error::new(cause()).context("can't write");
-        assert_eq!(with_causes(&wrapped), "can't write: no room");
+        assert_eq!(with_causes(&named.into()), "cluster: cannot write to x: disk full");
+        let wrapped = anyhow::Error::new(cause()).context("cannot write");
+        assert_eq!(with_causes(&wrapped), "cannot write: disk full");
     }
 
     fn run(line: &str) -> run::Run {
@@ -207,12 +207,12 @@ mod tests {
             .command
         {
             Command::Run(run) => run,
-            _ => panic!("{line} runs"),
+            _ => panic!("{line} is not a run command"),
         }
     }
 
     #[test]
-    fn the_last_of_several_counts_whatever_the_flag_is() {
+    fn last_occurrence_of_a_flag_wins() {
         let flags = run(
             "collector run --storage.path=a --cluster.enabled --storage.path b -cluster.enabled=f c.alloy",
         )
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_guess_is_there() {
+    fn common_command_aliases_are_accepted() {
         for line in ["collector check x.alloy", "collector format x.alloy", "collector version"] {
             assert!(parse(line.split(' ').map(OsString::from).collect()).is_ok(), "{line}");
         }

@@ -53,10 +53,10 @@ impl Rbac {
                 id.to_string()
             } else {
                 eprintln!(
-                    "{id}: its arguments depend on values that are not known here, so it gets all rights that it may \
-                     need. Set the environment variables that it uses, or narrow the roles."
+                    "{id}: its arguments depend on run-time values, so it is granted every permission \
+                     that it may need. Set the environment variables that it uses, or narrow the roles."
                 );
-                format!("{id} (what it needs is known at run time only)")
+                format!("{id} (exact permissions are known only at run time)")
             };
             for Permission { group, resource, verbs, place, names, note } in permissions {
                 let namespace = match place {
@@ -71,7 +71,7 @@ impl Rbac {
             }
         }
         if roles.is_empty() {
-            println!("# This configuration needs no rights in Kubernetes.");
+            println!("# This configuration needs no Kubernetes permissions.");
         }
         let documents: Vec<String> =
             roles.iter().map(|(namespace, rules)| self.role(namespace.as_deref(), rules)).collect();

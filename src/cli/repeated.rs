@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overridden_value_is_reported_in_any_command() {
+    fn overridden_value_is_reported_in_any_command() {
         for (line, flag) in [
             ("collector run --storage.path=a --storage.path b c.alloy", "--storage.path"),
             ("collector join --peers=a --cluster.name=a --cluster.name=b c.alloy", "--cluster.name"),
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_and_equal_values_lose_nothing() {
+    fn list_flags_and_equal_values_do_not_warn() {
         for line in [
             "collector run --storage.path=a --storage.path=a c.alloy",
             "collector run --cluster.join-addresses=a --cluster.join-addresses=b c.alloy",

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_are_taken_in_all_spellings_of_go() {
+    fn go_flag_spellings_are_normalized() {
         for (given, meant) in [
             (
                 "collector run -cluster.enabled -storage.path=x c.alloy",
@@ -124,12 +124,12 @@ mod tests {
             ),
         ] {
             assert_eq!(unify(given), meant);
-            assert_eq!(unify(meant), meant, "it stays");
+            assert_eq!(unify(meant), meant, "normalization is idempotent");
         }
     }
 
     #[test]
-    fn what_is_no_long_flag_stays_as_it_is() {
+    fn other_arguments_are_unchanged() {
         for line in [
             "collector fmt -w a.alloy",
             "collector fmt -tw -",

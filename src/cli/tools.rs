@@ -50,7 +50,7 @@ fn reference(folder: &Path, command: clap::Command) -> Result<ExitCode> {
         let example = example(registration.name)?;
         let metrics = registry::metrics::table(registration, &example, &storage)?;
         std::fs::write(&page, registry::reference::page(registration, &example, &metrics))
-            .with_context(|| format!("can't write {}", page.display()))?;
+            .with_context(|| format!("failed to write {}", page.display()))?;
     }
     let _ = std::fs::remove_dir_all(&storage); // it may not exist
     std::fs::write(folder.join("README.md"), registry::reference::index())?;
@@ -64,7 +64,7 @@ fn example(name: &str) -> Result<String> {
     let family = name.split_once('.').map_or(name, |(family, _)| family);
     let path = PathBuf::from(format!("components/{family}/examples/{name}.alloy"));
     std::fs::read_to_string(&path)
-        .with_context(|| format!("{name} needs an example: can't read {}", path.display()))
+        .with_context(|| format!("{name} needs an example: failed to read {}", path.display()))
 }
 
 /// Sets the parent-death signal and executes the program. The kernel preserves the setting across `exec`.
@@ -73,10 +73,10 @@ fn with_parent(parent: u32, program: Vec<OsString>) -> Result<ExitCode> {
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     // The parent may have exited before the signal was set.
     if std::os::unix::process::parent_id() != parent {
-        bail!("the parent {parent} has ended");
+        bail!("parent process {parent} has exited");
     }
     let mut words = program.into_iter();
     let program = words.next().unwrap_or_default();
     let error = std::process::Command::new(&program).args(words).exec();
-    Err(error).with_context(|| format!("can't start {}", program.display()))
+    Err(error).with_context(|| format!("failed to start {}", program.display()))
 }

@@ -17,7 +17,7 @@ use crate::registry;
 #[derive(Args)]
 #[command(
     mut_args(only_what_matters),
-    after_help = "The other flags of `run` are taken and checked as well."
+    after_help = "All other flags of `run` are also accepted and validated."
 )]
 pub struct Validate {
     #[command(flatten)]
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flags_of_run_are_taken_and_judged_alike() {
+    fn accepts_and_validates_the_flags_of_run() {
         let given = |flag: &str| {
             Line::try_parse_from(["x", flag, "c.alloy"]).map(|line| line.validate.flags.checked().map(drop))
         };
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn findings_have_their_place_in_json() {
+    fn json_diagnostics_have_locations() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("c.alloy");
         std::fs::write(&file, "prometheus.exporter.self \"a\" {\n\tnonsense = 1\n}\n").unwrap();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_that_need_labels_may_come_from_a_discovery() {
+    fn exporter_targets_may_come_from_discovery() {
         let text = "discovery.file \"f\" { files = [\"f.json\"] }\n\
                     prometheus.exporter.snmp \"s\" { targets = discovery.file.f.targets }\n\
                     prometheus.exporter.blackbox \"b\" {\n\
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn help_lists_the_flag_that_matters() {
+    fn help_lists_only_relevant_flags() {
         let help = Line::command().render_long_help().to_string();
         assert!(help.contains("--stability.level") && !help.contains("--cluster.name"), "{help}");
     }

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn every_component_keeps_the_contract() {
+    fn every_component_satisfies_the_contract() {
         net::stay_here(); // Keeps the examples from querying cloud metadata services.
         let found: Vec<String> = std::thread::scope(|scope| {
             let checks: Vec<_> =
@@ -134,16 +134,11 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unique_and_none_is_the_beginning_of_another() {
+    fn names_are_unique_and_not_prefixes_of_each_other() {
         let names: Vec<_> = all().iter().map(|registration| registration.name).collect();
         for pair in names.windows(2) {
             assert_ne!(pair[0], pair[1]);
-            assert!(
-                !pair[1].starts_with(&format!("{}.", pair[0])),
-                "{} is in the way of {}",
-                pair[0],
-                pair[1]
-            );
+            assert!(!pair[1].starts_with(&format!("{}.", pair[0])), "{} is a prefix of {}", pair[0], pair[1]);
         }
         for expected in ["discovery.relabel", "local.file", "prometheus.scrape", "prometheus.remote_write"] {
             assert!(names.contains(&expected), "{expected}");

@@ -74,7 +74,7 @@ async fn until_held(process: &Process, address: &str, component: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
+async fn node_is_ready_once_discovery_in_module_has_a_result() {
     let directory = directory(MODULES);
     let ((working, _), (broken, denied)) = (inventory(false).await, inventory(true).await);
     let (_first, seed) = start(directory.path(), "first", None, working.url("/"));
@@ -100,7 +100,7 @@ async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_discovery_that_fails_on_every_node_keeps_no_node_waiting() {
+async fn discovery_failing_on_every_node_does_not_block_readiness() {
     let directory = directory(MODULES);
     let (broken, _) = inventory(true).await;
     let (_first, seed) = start(directory.path(), "first", None, broken.url("/"));
@@ -110,7 +110,7 @@ async fn a_discovery_that_fails_on_every_node_keeps_no_node_waiting() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn components_that_watch_kubernetes_themselves_delay_readiness_too() {
+async fn kubernetes_watching_components_delay_readiness() {
     for component in ["prometheus.operator.podmonitors", "loki.source.podlogs"] {
         let other = tempfile::tempdir().unwrap();
         let (_first, seed) = node(other.path(), "first", None, &[]);

@@ -105,7 +105,7 @@ async fn part(name: &str) -> String {
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
     let done = Command::new(bring).args([parts, name]).output().await.unwrap();
     let said = [done.stdout, done.stderr].concat();
-    assert!(done.status.success(), "{name} can't be brought: {}", String::from_utf8_lossy(&said));
+    assert!(done.status.success(), "failed to install {name}: {}", String::from_utf8_lossy(&said));
     format!("{parts}/{name}")
 }
 
@@ -236,9 +236,9 @@ impl Bench {
 
     /// Waits until an exporter reports that its server is up.
     async fn until_up(&self, server: &str, exporter: &str, up: &str) {
-        until(&format!("{server} answers"), PATIENCE, async || {
+        until(&format!("{server} is up"), PATIENCE, async || {
             let process = self.process(server);
-            assert!(process.exit_status().is_none(), "{server} has ended: {}", process.log_tail());
+            assert!(process.exit_status().is_none(), "{server} has exited: {}", process.log_tail());
             series(&get(&self.ours(exporter)).await.1).get(up) == Some(&1.0)
         })
         .await;
@@ -268,8 +268,10 @@ impl Bench {
     async fn assert_follows(&self, server: &str, exporter: &str, up: &str) {
         let process = self.process(server);
         process.signal(Signal::Pause);
-        until("a server that hangs is down", PATIENCE, async || self.hasty_scrape(exporter).await[up] == 0.0)
-            .await;
+        until("a suspended server is reported as down", PATIENCE, async || {
+            self.hasty_scrape(exporter).await[up] == 0.0
+        })
+        .await;
         process.signal(Signal::Resume);
         self.until_up(server, exporter, up).await;
         process.stop(PATIENCE).await.unwrap();

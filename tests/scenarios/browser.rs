@@ -72,7 +72,7 @@ async fn collector(folder: &Path) -> (Process, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_fits_every_window_and_has_nothing_to_complain_of() {
+async fn every_page_fits_every_viewport_without_errors() {
     let folder = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
     let (_process, url) = collector(folder.path()).await;
@@ -112,14 +112,14 @@ async fn every_page_fits_every_window_and_has_nothing_to_complain_of() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_tells_by_itself_what_changes_and_that_nobody_answers() {
+async fn page_updates_live_and_reports_lost_connection() {
     let folder = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
     let (process, url) = collector(folder.path()).await;
     browser.open(&format!("{url}/debug/prometheus.relabel.some?show=dropped")).await;
     browser
         .until(
-            "something is dropped",
+            "a dropped series is listed",
             "document.querySelector('.stream summary')?.innerText.includes('process_')",
         )
         .await;
@@ -136,15 +136,15 @@ async fn a_page_tells_by_itself_what_changes_and_that_nobody_answers() {
     // To the page, a suspended server looks like a connection that died while the browser slept.
     let is_lost = "document.querySelector('main > .note[role=alert]') !== null";
     process.signal(Signal::Pause);
-    browser.until("it is noticed that nothing comes", is_lost).await;
+    browser.until("the page reports the lost connection", is_lost).await;
     process.signal(Signal::Resume);
-    browser.until("the page goes on", &format!("!({is_lost})")).await;
+    browser.until("the page reconnects", &format!("!({is_lost})")).await;
     process.stop(Duration::from_secs(20)).await.unwrap();
-    browser.until("nobody answers", is_lost).await;
+    browser.until("the page reports the stopped server", is_lost).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_of_more_problems_than_anybody_reads_is_short_and_counts_the_rest() {
+async fn long_problem_list_is_truncated_with_a_count() {
     let folder = tempfile::tempdir().unwrap();
     let dead = |number| {
         format!(
@@ -155,13 +155,16 @@ async fn a_page_of_more_problems_than_anybody_reads_is_short_and_counts_the_rest
     let (_process, address) =
         crate::logs::start(folder.path(), "many", &(0..120).map(dead).collect::<String>());
     let page = async || get(&format!("http://{address}")).await.1;
-    until("all fail", PATIENCE, async || page().await.starts_with("120 of 120 components do not work")).await;
+    until("all components are unhealthy", PATIENCE, async || {
+        page().await.starts_with("120 of 120 components do not work")
+    })
+    .await;
     let page = page().await;
     assert!(page.contains("And 100 more problems") && page.contains("1 to 100 of 120"), "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_keyboard_is_enough_and_so_is_a_browser_without_scripts() {
+async fn ui_works_with_keyboard_only_and_without_scripts() {
     let folder = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
     let (_process, url) = collector(folder.path()).await;
@@ -169,7 +172,9 @@ async fn the_keyboard_is_enough_and_so_is_a_browser_without_scripts() {
     browser.open(&url).await;
     browser.press("Tab").await;
     browser.press("Enter").await;
-    browser.until("the focus is past the links on top", "document.activeElement.id === 'main'").await;
+    browser
+        .until("the skip link moves focus to the main content", "document.activeElement.id === 'main'")
+        .await;
 
     browser.open(&format!("{url}/graph")).await;
     browser.run("document.querySelector('[data-id=\"prometheus.scrape.own\"]').focus()").await;
@@ -189,7 +194,7 @@ async fn the_keyboard_is_enough_and_so_is_a_browser_without_scripts() {
     browser.open(&format!("{url}/targets")).await;
     browser.run("document.querySelector('[name=sort]').focus()").await;
     browser.press("ArrowRight").await;
-    browser.until("the slowest come first", "location.search === '?sort=duration'").await;
+    browser.until("targets are sorted by duration", "location.search === '?sort=duration'").await;
 
     browser.ask("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
     browser.open(&format!("{url}/targets")).await;

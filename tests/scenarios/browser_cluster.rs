@@ -96,7 +96,7 @@ fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
+async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
     let options = TargetOptions { targets: 24, series: 100, ..TargetOptions::default() };
@@ -104,8 +104,10 @@ async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
     let backend = Server::start(|_| answer(200, "")).await;
     let (nodes, url) = cluster(folder.path(), &targets, &backend);
     let page = async |path: &str| get(&format!("{url}{path}")).await.1;
-    until("all take part", PATIENCE, async || page("/clustering").await.starts_with("3 nodes share 24"))
-        .await;
+    until("all nodes are participants", PATIENCE, async || {
+        page("/clustering").await.starts_with("3 nodes share 24")
+    })
+    .await;
 
     browser.open(&url).await;
     let says = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
@@ -113,7 +115,7 @@ async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
         browser.until(text, &says(text)).await;
     }
     targets.set_down(7, true);
-    browser.until("the targets of all nodes count", &says("1 of 24 targets is down")).await;
+    browser.until("the targets of all nodes are counted", &says("1 of 24 targets is down")).await;
     if let Some(folder) = std::env::var_os("DOCS_PICTURES") {
         pause(150).await; // throughput is sampled every 30 s
         browser.look(1200, "light").await;
@@ -130,7 +132,10 @@ async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
     browser.until("spans are shown", &says("GET /cart")).await;
     browser.open(&format!("{url}/graph")).await;
     browser
-        .until("the module is a frame", "!!document.querySelector('.frame + [data-id=\"tidy.shop\"]')")
+        .until(
+            "the module is drawn as a frame",
+            "!!document.querySelector('.frame + [data-id=\"tidy.shop\"]')",
+        )
         .await;
     (0..24).for_each(|target| targets.set_down(target, true));
     browser.until("the graph shows a failure", "!!document.querySelector('.node.unhealthy')").await;
@@ -138,6 +143,6 @@ async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
     browser.open(&format!("{url}/clustering")).await;
     nodes[2].signal(Signal::Pause);
     let is_named = format!("{} || {}", says("node-3 did not tell"), says("node-3 was lost"));
-    browser.until("who is silent is named", &is_named).await;
+    browser.until("the unresponsive node is named", &is_named).await;
     assert!(!page("/clustering").await.starts_with("3 nodes share"));
 }

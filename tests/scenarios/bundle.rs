@@ -43,10 +43,11 @@ prometheus.exporter.snmp "s" {{
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bundle_has_what_helps_and_no_secret() {
+async fn support_bundle_has_diagnostics_and_no_secrets() {
     let folder = tempfile::tempdir().unwrap();
     let (program, api) = start(folder.path(), "helping", &config());
-    until("it is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200).await;
+    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+        .await;
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let request = http::Request::get(format!("http://{api}/-/support?duration=1")).body(Bytes::new().into());
     let response = client.send(request.unwrap()).await.unwrap();

@@ -107,7 +107,7 @@ impl Chain {
     /// Waits until `rounds` more rounds of scrapes have been made.
     async fn scrape(&self, rounds: u64) {
         let enough = self.scraped().await + rounds * ROUND;
-        until("more is scraped", PATIENCE, || async { self.scraped().await >= enough }).await;
+        until("more samples are scraped", PATIENCE, || async { self.scraped().await >= enough }).await;
     }
 
     /// Removes the targets, so that all series end, and waits until nothing is in flight. Returns the number
@@ -124,7 +124,11 @@ impl Chain {
             if before == Some(now) && waits == 0.0 {
                 return (now.0, self.judge.totals());
             }
-            assert!(tokio::time::Instant::now() < deadline, "{waits} samples still wait: {}", self.logs());
+            assert!(
+                tokio::time::Instant::now() < deadline,
+                "{waits} samples are still pending: {}",
+                self.logs()
+            );
             before = Some(now);
         }
     }
@@ -154,7 +158,7 @@ async fn run(folder: &Path, name: &str, api: &str) -> Process {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_goes_in_comes_out_once_and_ends_with_its_markers() {
+async fn samples_arrive_once_and_end_with_staleness_markers() {
     let chain = Chain::start(true, V1, "").await;
     chain.scrape(4).await;
     chain.targets.announce(TARGETS - 1);
@@ -174,13 +178,13 @@ async fn what_goes_in_comes_out_once_and_ends_with_its_markers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_receiver_costs_only_what_it_had_acknowledged_and_not_written() {
+async fn killed_receiver_loses_only_acknowledged_unwritten_samples() {
     let mut chain = Chain::start(false, V2_ZSTD, "").await;
     chain.scrape(3).await;
     assert_eq!(
         chain.second_metric("collector_receive_http_rejected_requests_total", "").await,
         0.0,
-        "2.0 and zstd are understood at once"
+        "2.0 with zstd is accepted without a fallback"
     );
     let second = chain.second.take().unwrap();
     second.signal(Signal::Kill);
@@ -237,7 +241,7 @@ fn resident(pid: u32) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_who_push_rubbish_are_answered_and_cost_the_others_nothing() {
+async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
     let chain = Chain::start(true, V1, "conn_limit = 40\nserver_read_timeout = \"20s\"").await;
     let pid = chain.second.as_ref().unwrap().pid();
     let before = resident(pid);
@@ -262,7 +266,7 @@ async fn strangers_who_push_rubbish_are_answered_and_cost_the_others_nothing() {
     assert!(turned_away >= 15, "{turned_away}");
     let broken =
         |reason: &'static str| chain.second_metric("collector_server_broken_connections_total", reason);
-    until("the slow ones are cut off", PATIENCE, || async { broken("reason=\"timeout\"").await >= 30.0 })
+    until("slow connections are closed", PATIENCE, || async { broken("reason=\"timeout\"").await >= 30.0 })
         .await;
     assert!(broken("reason=\"limit\"").await >= 15.0);
     assert!(chain.second_metric("collector_receive_http_rejected_requests_total", "").await >= 20.0);

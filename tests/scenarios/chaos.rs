@@ -31,12 +31,12 @@ async fn passes(seed: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_targets_and_slow_discovery_survive_restarts_in_an_outage() {
+async fn slow_targets_and_discovery_survive_restarts_during_outage() {
     passes("29").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kills_and_a_renamed_component_in_an_outage_cost_only_what_is_allowed() {
+async fn kills_and_component_rename_during_outage_stay_within_loss_bound() {
     passes("44").await;
 }
 
@@ -46,7 +46,7 @@ async fn replicas_survive_kills_and_a_rollout_of_new_params() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_prints_the_seed_the_schedule_and_the_logs() {
+async fn failure_prints_seed_schedule_and_logs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--seed", "4-5", "--node-arg=--no-such-flag", "--dir", dir.path().to_str().unwrap()];
     let output = chaos(&arguments).await;

@@ -14,7 +14,10 @@ use tokio::process::Command;
 async fn run(arguments: &[&str]) -> Output {
     let mut command = Command::new(collector());
     command.args(arguments).kill_on_drop(true);
-    tokio::time::timeout(Duration::from_secs(20), command.output()).await.expect("ends within 20 s").unwrap()
+    tokio::time::timeout(Duration::from_secs(20), command.output())
+        .await
+        .expect("the command exits within 20 s")
+        .unwrap()
 }
 
 fn stderr(output: &Output) -> String {
@@ -61,7 +64,7 @@ impl Running {
 
     /// Sends SIGTERM repeatedly until the process exits.
     async fn ended_in_a_hurry(&self) {
-        until("it ends", PATIENCE, || async {
+        until("the process exits", PATIENCE, || async {
             self.signal(Signal::TERM);
             self.process.exit_status().is_some()
         })
@@ -74,7 +77,7 @@ impl Running {
 }
 
 #[tokio::test]
-async fn a_broken_file_tells_all_errors_with_places_and_nearest_names_and_starts_nothing() {
+async fn invalid_file_reports_all_errors_with_positions_and_suggestions() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("broken.alloy");
     let source = "prometheus.relable \"a\" { forward_to = [] }\nprometheus.scrape \"b\" {\n\ttargets = []\n\tforward_to = []\n\t\
@@ -100,7 +103,7 @@ async fn a_broken_file_tells_all_errors_with_places_and_nearest_names_and_starts
 }
 
 #[tokio::test]
-async fn wrong_values_are_told_all_at_once_too_before_anything_starts() {
+async fn invalid_values_are_all_reported_before_startup() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("broken.alloy");
     let source = "prometheus.scrape \"slow\" {\n\ttargets = discovery.file.f.targets\n\tforward_to = [prometheus.remote_write.w.receiver]\n\t\
@@ -136,11 +139,11 @@ async fn wrong_values_are_told_all_at_once_too_before_anything_starts() {
         assert!(!text.contains("listening"), "{text}");
     }
     peer.set_nonblocking(true).unwrap();
-    assert!(peer.accept().is_err(), "nobody was dialled");
+    assert!(peer.accept().is_err(), "no peer was dialed");
 }
 
 #[tokio::test]
-async fn what_only_works_with_a_warning_is_valid() {
+async fn configuration_with_only_warnings_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("seed.alloy");
     std::fs::write(&file, "logging {\n\tlevel = 'info' # as loud as usual\n}\n").unwrap();
@@ -150,7 +153,7 @@ async fn what_only_works_with_a_warning_is_valid() {
 }
 
 #[tokio::test]
-async fn wrong_usage_exits_with_2_and_names_the_nearest_flag() {
+async fn invalid_usage_exits_with_2_and_suggests_nearest_flag() {
     let output = run(&["run", "--cluster.enable", "x.alloy"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr(&output).contains("--cluster.enabled"), "{}", stderr(&output));
@@ -172,7 +175,7 @@ async fn wrong_usage_exits_with_2_and_names_the_nearest_flag() {
 }
 
 #[tokio::test]
-async fn a_source_of_peers_that_is_not_supported_is_named_and_its_arguments_are_not() {
+async fn unsupported_peer_provider_error_omits_its_arguments() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("empty.alloy");
     std::fs::write(&file, "").unwrap();
@@ -194,7 +197,7 @@ async fn a_source_of_peers_that_is_not_supported_is_named_and_its_arguments_are_
 }
 
 #[tokio::test]
-async fn whoever_stops_reading_gets_no_complaint() {
+async fn closed_output_pipe_prints_no_error() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("broken.alloy");
     std::fs::write(&file, "nonsense \"x\" { }\n").unwrap();
@@ -227,7 +230,7 @@ async fn whoever_stops_reading_gets_no_complaint() {
 }
 
 #[tokio::test]
-async fn fmt_formats_tests_and_writes() {
+async fn fmt_prints_checks_and_writes_formatted_files() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.alloy");
     std::fs::write(&file, "logging{\nlevel='info' # why\n}\n").unwrap();
@@ -261,7 +264,7 @@ async fn fmt_formats_tests_and_writes() {
             && !difference.contains("a.alloy"),
         "{difference}"
     );
-    assert_eq!(run(&["fmt", "-w", all]).await.status.code(), Some(1), "one is broken");
+    assert_eq!(run(&["fmt", "-w", all]).await.status.code(), Some(1), "one file is invalid");
     assert_eq!(
         std::fs::read_to_string(folder.path().join("b.alloy")).unwrap(),
         "logging { }\n",
@@ -270,7 +273,7 @@ async fn fmt_formats_tests_and_writes() {
 }
 
 #[tokio::test]
-async fn the_version_has_commit_and_date_and_shells_and_man_learn_the_commands() {
+async fn version_completion_and_man_commands_produce_output() {
     for arguments in [["--version"], ["version"]] {
         let version = String::from_utf8(run(&arguments).await.stdout).unwrap();
         assert!(version.starts_with(concat!("collector ", env!("CARGO_PKG_VERSION"))), "{version}");
@@ -291,7 +294,7 @@ async fn the_version_has_commit_and_date_and_shells_and_man_learn_the_commands()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broken_reload_leaves_the_old_graph_and_a_good_one_is_taken_by_every_way() {
+async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let folder = tempfile::tempdir().unwrap();
     let echo = |label: &str| format!("prometheus.relabel \"{label}\" {{\n\tforward_to = []\n}}\n");
     let running = Running::start(folder.path(), &echo("one")).await;
@@ -308,10 +311,13 @@ async fn a_broken_reload_leaves_the_old_graph_and_a_good_one_is_taken_by_every_w
     assert_eq!(status, 400, "{text}");
     assert!(text.contains("config.alloy:"), "{text}");
     let (status, text) = running.page("/-/reload").await;
-    assert!(status == 400 && text.contains("config.alloy:"), "a browser gets the same: {status} {text}");
+    assert!(
+        status == 400 && text.contains("config.alloy:"),
+        "a browser gets the same error: {status} {text}"
+    );
     let (status, text) = running.page("/-/reload?back").await;
-    assert!(status == 400 && text.contains("config.alloy:"), "and so does the button: {text}");
-    assert!(has("one").await, "the old graph runs on");
+    assert!(status == 400 && text.contains("config.alloy:"), "the reload button gets the same error: {text}");
+    assert!(has("one").await, "the old graph keeps running");
     let told = |who: &str| {
         let log = running.log();
         log.lines()
@@ -322,7 +328,8 @@ async fn a_broken_reload_leaves_the_old_graph_and_a_good_one_is_taken_by_every_w
     let line = told("/-/reload").pop().unwrap();
     assert!(line.contains("level=error") && line.contains("config.alloy:"), "{line}");
     running.signal(Signal::HUP);
-    until("the signal's load is logged", PATIENCE, || async { !told("SIGHUP").is_empty() }).await;
+    until("the reload triggered by SIGHUP is logged", PATIENCE, || async { !told("SIGHUP").is_empty() })
+        .await;
     assert!(told("SIGHUP")[0].contains("config.alloy:"), "{:?}", told("SIGHUP"));
 
     std::fs::write(&running.config, echo("two").replace("forward_to", "max_cache_size = 0\n\tforward_to"))
@@ -330,28 +337,28 @@ async fn a_broken_reload_leaves_the_old_graph_and_a_good_one_is_taken_by_every_w
     let (status, text) = running.get("/-/reload").await;
     assert_eq!(status, 400, "{text}");
     assert!(text.contains("max_cache_size"), "{text}");
-    assert!(has("one").await && !has("two").await, "a wrong value keeps the old graph as well");
+    assert!(has("one").await && !has("two").await, "an invalid value also keeps the old graph");
 
     std::fs::write(&running.config, echo("two")).unwrap();
     assert_eq!(running.get("/-/reload").await.0, 200);
     assert!(has("two").await && !has("one").await);
 
     std::fs::write(&running.config, echo("three")).unwrap();
-    until("the watched file is taken", Duration::from_secs(20), || has("three")).await;
+    until("the watched file is reloaded", Duration::from_secs(20), || has("three")).await;
 
     let stopped = running.process.stop(Duration::from_secs(25)).await.unwrap();
     assert!(stopped.status.success(), "{}", running.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_reached_shows_in_health_and_metrics_while_the_rest_goes_on() {
+async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
     let folder = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = [prometheus.remote_write.dead.receiver]\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n\
                   prometheus.remote_write \"dead\" {\n\tendpoint {\n\t\turl = \"http://127.0.0.1:1/write\"\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n\
                   prometheus.exporter.self \"alive\" { }\n";
     let running = Running::start(folder.path(), config).await;
-    until("both show", Duration::from_secs(20), || async {
+    until("both components are unhealthy", Duration::from_secs(20), || async {
         let (status, text) = running.get("/-/healthy").await;
         status == 500
             && text.contains("prometheus.scrape.dead")
@@ -372,7 +379,7 @@ async fn what_cannot_be_reached_shows_in_health_and_metrics_while_the_rest_goes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_and_its_links_are_below_the_prefix() {
+async fn ui_and_its_links_use_the_path_prefix() {
     let folder = tempfile::tempdir().unwrap();
     let config = "prometheus.exporter.self \"own\" { }\n";
     let running = Running::with(folder.path(), config, &["--server.http.ui-path-prefix=/telemetry"]).await;
@@ -393,7 +400,7 @@ async fn the_page_and_its_links_are_below_the_prefix() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_answers_browsers_and_curl() {
+async fn every_page_is_served_as_html_and_text() {
     let folder = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = []\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
@@ -428,7 +435,7 @@ async fn every_page_answers_browsers_and_curl() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_is_shown_to_those_who_may_see_it() {
+async fn live_debugging_streams_data_only_while_enabled() {
     let folder = tempfile::tempdir().unwrap();
     let scrape = "prometheus.exporter.self \"own\" { }\nprometheus.scrape \"own\" {\n\ttargets = prometheus.exporter.self.own.targets\n\t\
                   forward_to = []\n\tscrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
@@ -462,7 +469,7 @@ async fn data_is_shown_to_those_who_may_see_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn planted_secrets_appear_nowhere() {
+async fn secrets_never_appear_in_logs_or_responses() {
     const CANARIES: [&str; 5] =
         ["canary-password", "canary-token", "canary-userinfo", "canary-header", "canary-key"];
     let folder = tempfile::tempdir().unwrap();
@@ -471,7 +478,7 @@ async fn planted_secrets_appear_nowhere() {
                   prometheus.remote_write \"w\" {\n\tendpoint {\n\t\turl = \"http://u:canary-userinfo@127.0.0.1:1/write\"\n\t\tbearer_token = \"canary-token\"\n\t\t\
                   http_headers = { \"X-Key\" = [\"canary-header\"] }\n\t\theaders = { \"X-Api-Key\" = \"canary-key\" }\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n";
     let running = Running::start(folder.path(), config).await;
-    until("both fail", Duration::from_secs(20), || async {
+    until("both components fail", Duration::from_secs(20), || async {
         running.get("/-/healthy").await.1.contains("prometheus.remote_write.w")
     })
     .await;
@@ -506,13 +513,13 @@ async fn planted_secrets_appear_nowhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_twice_for_the_end_does_not_wait_for_a_receiver_that_hangs() {
+async fn second_signal_exits_without_waiting_for_hung_receiver() {
     let folder = tempfile::tempdir().unwrap();
     // This receiver accepts connections but never responds.
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let running = Running::start(folder.path(), &self_scrape(receiver.local_addr().unwrap(), "")).await;
     let _request =
-        tokio::time::timeout(PATIENCE, receiver.accept()).await.expect("something is sent").unwrap();
+        tokio::time::timeout(PATIENCE, receiver.accept()).await.expect("a request is sent").unwrap();
     running.ended_in_a_hurry().await;
     assert!(running.log().contains("told to exit a second time"), "{}", running.log());
 }
@@ -527,7 +534,7 @@ fn self_scrape(receiver: std::net::SocketAddr, logging: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_line_has_the_configured_format_and_one_says_that_data_flows() {
+async fn logs_use_configured_format_and_report_first_delivery() {
     let folder = tempfile::tempdir().unwrap();
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = receiver.local_addr().unwrap();
@@ -535,7 +542,7 @@ async fn every_line_has_the_configured_format_and_one_says_that_data_flows() {
     tokio::spawn(async move { axum::serve(receiver, taking).await });
     let running = Running::start(folder.path(), &self_scrape(address, "format = \"json\"")).await;
     let flows = format!("scraping 1 target, sending to {address}");
-    until("the first delivery is told", PATIENCE, || async { running.log().contains(&flows) }).await;
+    until("the first delivery is logged", PATIENCE, || async { running.log().contains(&flows) }).await;
     let lines: Vec<serde_json::Value> =
         running.log().lines().map(|line| serde_json::from_str(line).expect(line)).collect();
     assert_eq!(lines[0]["msg"], "listening", "{lines:?}");
@@ -543,7 +550,7 @@ async fn every_line_has_the_configured_format_and_one_says_that_data_flows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_block_tracing_sends_traces_of_the_collectors_own_work_until_its_end() {
+async fn tracing_block_exports_internal_traces_until_shutdown() {
     let folder = tempfile::tempdir().unwrap();
     let config = "tracing {\n\tsampling_fraction = 1\n\twrite_to = [otelcol.exporter.debug.d.input]\n}\n\
                   otelcol.exporter.debug \"d\" {\n\tverbosity = \"detailed\"\n\tsampling_initial = 1000\n}\n";
@@ -553,19 +560,19 @@ async fn the_block_tracing_sends_traces_of_the_collectors_own_work_until_its_end
         what.iter().all(|what| log.contains(what))
     };
     let evaluation = ["GraphEvaluate", "EvaluateNode", "parentSpanId", "GET /-/reload"];
-    until("an evaluation is sent", PATIENCE, || async {
+    until("an evaluation trace is exported", PATIENCE, || async {
         running.get("/-/reload").await;
         has(&evaluation)
     })
     .await;
     running.get("/-/healthy").await;
     running.signal(Signal::TERM);
-    until("it ends", PATIENCE, || async { running.process.exit_status().is_some() }).await;
+    until("the process exits", PATIENCE, || async { running.process.exit_status().is_some() }).await;
     assert!(has(&["GET /-/healthy"]), "{}", running.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_that_was_logged_is_lost_if_the_first_load_fails() {
+async fn buffered_logs_are_flushed_when_initial_load_fails() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("c.alloy");
     // The configuration is valid. The missing file is detected when the component is built.
@@ -579,7 +586,7 @@ async fn nothing_that_was_logged_is_lost_if_the_first_load_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_level_of_the_log_is_set_for_a_while_without_another_configuration() {
+async fn log_level_can_be_changed_temporarily_without_reload() {
     let folder = tempfile::tempdir().unwrap();
     let running = Running::start(folder.path(), "logging {\n\tlevel = \"warn\"\n}\n").await;
     let hash = |metrics: String| {
@@ -602,7 +609,10 @@ async fn the_level_of_the_log_is_set_for_a_while_without_another_configuration()
     assert_eq!(ask(&["configured"]).await, "warn\n");
     let refused = run(&["log-level", "--server", &running.address, "loud"]).await;
     assert!(refused.status.code() == Some(2) && stderr(&refused).contains("debug"), "{}", stderr(&refused));
-    assert!(running.page("/").await.1.contains("\"/-/reload?back\""), "the button asks to be led back");
+    assert!(
+        running.page("/").await.1.contains("\"/-/reload?back\""),
+        "the reload button requests a redirect back"
+    );
     let (status, profile) = running.get("/debug/pprof/").await;
     assert!(status == 200 && profile.contains("control") && profile.contains("VmRSS"), "{profile}");
     assert_eq!(running.get("/debug/pprof/heap").await.0, 501);

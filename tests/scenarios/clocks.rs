@@ -38,7 +38,7 @@ async fn play(offsets: &[&str], steps: &str) -> Report {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_clocks_a_second_apart_no_series_goes_back_in_time_and_nothing_is_lost_when_targets_move() {
+async fn targets_move_without_loss_or_reordering_under_clock_skew() {
     calmly(async || {
         let steps = "- {at: 4s, join: 1}\n- {at: 10s, leave: oldest}\n- {at: 16s, restart: {node: 2}}\n";
         let report = play(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;

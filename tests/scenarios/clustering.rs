@@ -9,12 +9,12 @@ use serde_json::Value;
 use tokio::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_of_another_name_is_refused_and_both_sides_say_so() {
+async fn cluster_name_mismatch_is_rejected_and_logged_on_both_sides() {
     refused(vec!["--cluster.name=blue".to_owned()], vec!["--cluster.name=green".to_owned()], "name").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_with_another_key_is_refused_and_both_sides_say_so() {
+async fn cluster_key_mismatch_is_rejected_and_logged_on_both_sides() {
     let folder = tempfile::tempdir().unwrap();
     let flag = |name: &str| {
         let file = folder.path().join(name);
@@ -25,7 +25,7 @@ async fn a_peer_with_another_key_is_refused_and_both_sides_say_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_clock_is_off_is_shown_and_told_of_once() {
+async fn clock_skew_is_exposed_and_logged_once() {
     let folder = tempfile::tempdir().unwrap();
     let (first, address) = node(folder.path(), "first", None, &[]);
     first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
@@ -38,7 +38,7 @@ async fn a_node_whose_clock_is_off_is_shown_and_told_of_once() {
     ];
     let (_second, other) = node_with(folder.path(), "second", Some(&address), &[], &ahead);
     for (asked, peer, sign) in [(&address, "second", 1.0), (&other, "first", -1.0)] {
-        until("both see the skew", Duration::from_secs(20), || async {
+        until("both nodes measure the skew", Duration::from_secs(20), || async {
             let skew = counter(asked, &format!("collector_cluster_clock_skew_seconds|peer=\"{peer}\"")).await;
             (skew * sign - 3.0).abs() < 0.5
         })
@@ -56,24 +56,31 @@ async fn a_node_whose_clock_is_off_is_shown_and_told_of_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_node_answers_for_the_cluster_and_says_when_a_node_is_missing() {
+async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     let cluster = LocalCluster::start(ClusterOptions::new(collector(), CONFIG.to_owned())).await.unwrap();
     let ask = || async {
         let (status, text) = get(&cluster.node(0).unwrap().url("/api/v1/targets?scope=cluster")).await;
         assert_eq!(status, 200, "{text}");
         serde_json::from_str::<Value>(&text).unwrap()
     };
-    until("four targets have owners, those of one URL the same", Duration::from_secs(20), || async {
-        let answer = ask().await;
-        let targets = answer["data"]["activeTargets"].as_array().unwrap();
-        let owner = |target: &Value| target["owner"].as_str().unwrap_or_default().to_owned();
-        let owners: Vec<String> = targets.iter().map(owner).collect();
-        let shared: Vec<String> =
-            targets.iter().filter(|target| target["scrapeUrl"] == SHARED_URL).map(owner).collect();
-        owners.len() == 4 && !owners.contains(&String::new()) && shared.len() == 2 && shared[0] == shared[1]
-    })
+    until(
+        "four targets have owners, and targets with the same URL share one",
+        Duration::from_secs(20),
+        || async {
+            let answer = ask().await;
+            let targets = answer["data"]["activeTargets"].as_array().unwrap();
+            let owner = |target: &Value| target["owner"].as_str().unwrap_or_default().to_owned();
+            let owners: Vec<String> = targets.iter().map(owner).collect();
+            let shared: Vec<String> =
+                targets.iter().filter(|target| target["scrapeUrl"] == SHARED_URL).map(owner).collect();
+            owners.len() == 4
+                && !owners.contains(&String::new())
+                && shared.len() == 2
+                && shared[0] == shared[1]
+        },
+    )
     .await;
-    until("all nodes answer", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
+    until("all nodes respond", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
     let told = |question: &'static str, output: &'static str| {
         let mut command = Command::new(collector());
         command
@@ -81,7 +88,7 @@ async fn any_node_answers_for_the_cluster_and_says_when_a_node_is_missing() {
             .arg(format!("--server={}", cluster.node(0).unwrap().url("/")));
         async move { command.output().await.unwrap() }
     };
-    until("the node that is asked knows all nodes", Duration::from_secs(20), || async {
+    until("the queried node lists all nodes", Duration::from_secs(20), || async {
         let nodes: Vec<Value> = serde_json::from_slice(&told("nodes", "json").await.stdout).unwrap();
         let targets: u64 = nodes.iter().map(|node| node["targets"].as_u64().unwrap()).sum();
         nodes.len() == 3
@@ -107,7 +114,7 @@ async fn any_node_answers_for_the_cluster_and_says_when_a_node_is_missing() {
         "{partial}"
     );
     cluster.node(2).unwrap().resume();
-    until("all nodes answer again", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
+    until("all nodes respond again", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
     // Suspend the node again. After a long pause it is removed from the cluster and no longer reported as
     // missing.
     cluster.node(2).unwrap().pause();

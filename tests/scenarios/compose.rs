@@ -116,7 +116,7 @@ async fn count(prometheus: &str, query: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_file_brings_up_a_cluster_that_scrapes_every_exporter_into_prometheus() {
+async fn compose_cluster_scrapes_every_exporter_into_prometheus() {
     let folder = tempfile::tempdir().unwrap();
     let services = services();
     assert_eq!(services.len(), 7, "three collectors, three exporters, one Prometheus");

@@ -29,7 +29,7 @@ async fn post(port: u16, path: &str, json: &'static str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_warning_of_a_partial_success_is_logged() {
+async fn partial_success_warning_is_logged() {
     let warning = r#"{"partialSuccess": {"errorMessage": "attribute is deprecated"}}"#;
     let backend = Server::start(move |_| answer(200, warning)).await;
     let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
@@ -49,7 +49,7 @@ async fn the_warning_of_a_partial_success_is_logged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_invalid_tenant_name_is_not_attributed_to_the_receiver() {
+async fn invalid_tenant_name_is_not_attributed_to_receiver() {
     let loki = Server::start(|_| answer(204, "")).await;
     let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
     let pipeline = format!(

@@ -53,13 +53,13 @@ fn flag(folder: &Path, api: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_waits_until_the_api_server_lets_it_list_pods_and_then_joins_them() {
+async fn node_joins_peers_once_listing_pods_is_allowed() {
     let folder = tempfile::tempdir().unwrap();
     let (first, address) = node(folder.path(), "first", None, &[]);
     first.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
     let api = api(address.rsplit_once(':').unwrap().1).await;
     let (second, other) = node(folder.path(), "second", None, &flag(folder.path(), &api.url()));
-    until("the node says why it is not ready", PATIENCE, || async {
+    until("the node reports why it is not ready", PATIENCE, || async {
         let (status, text) = ready(&other).await;
         status == 503
             && ["step discovery", "403", "cannot list", "verbs: [\"list\"]"]

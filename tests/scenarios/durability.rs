@@ -45,29 +45,29 @@ async fn in_an_outage(seconds: u64) -> Pipe {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outage_of_the_receiver_costs_nothing_and_live_data_follows_the_backlog() {
+async fn receiver_outage_loses_nothing_and_backlog_precedes_live_data() {
     calmly(async || {
         let mut pipe = in_an_outage(6).await;
         pipe.receiver.faults().heal();
         let healed = now_ms();
-        until("the backlog and what came meanwhile are there", PATIENCE, || async {
+        until("the backlog and newer samples are delivered", PATIENCE, || async {
             pipe.newest_ms() > healed
         })
         .await;
         pause(2).await;
         let report = pipe.end().await;
         whole(&report);
-        assert!(report.gaps <= report.expected / 4, "scraping went on: {report:#?}");
+        assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_polite_restart_during_an_outage_loses_nothing() {
+async fn graceful_restart_during_outage_loses_nothing() {
     calmly(async || {
         let mut pipe = in_an_outage(3).await;
         pipe.stop().await;
-        assert!(pipe.disk_bytes() > 0, "what could not be sent is on disk");
+        assert!(pipe.disk_bytes() > 0, "unsent samples are on disk");
         pipe.restart().await;
         pause(2).await;
         pipe.receiver.faults().heal();
@@ -78,7 +78,7 @@ async fn a_polite_restart_during_an_outage_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_during_an_outage_loses_a_second_at_most() {
+async fn kill_during_outage_loses_at_most_one_second() {
     calmly(async || {
         let mut pipe = in_an_outage(4).await;
         pipe.kill().await;
@@ -94,7 +94,7 @@ async fn a_kill_during_an_outage_loses_a_second_at_most() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_while_the_receiver_works_loses_a_second_at_most() {
+async fn kill_with_healthy_receiver_loses_at_most_one_second() {
     calmly(async || {
         let mut pipe = Pipe::start("").await;
         for _ in 0..3 {
@@ -111,7 +111,7 @@ async fn a_kill_while_the_receiver_works_loses_a_second_at_most() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_record_is_skipped_and_counted_and_the_rest_is_delivered() {
+async fn corrupt_record_is_skipped_and_counted() {
     calmly(async || {
         let mut pipe = in_an_outage(5).await;
         pipe.kill().await;
@@ -143,34 +143,35 @@ fn damage(segments: &[PathBuf]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_disk_cap_drops_the_oldest_and_counts_it() {
+async fn disk_limit_drops_and_counts_oldest_samples() {
     calmly(async || {
         // Enough series to fill the smallest cap in seconds, but too few to saturate a core in a debug build.
         let mut pipe = Pipe::with_series(2_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
         pipe.flows().await;
         pipe.receiver.faults().fail(DOWN, Lasts::UntilHealed);
-        until("the cap is reached", PATIENCE, || async { pipe.dropped("disk_full").await > 0.0 }).await;
+        until("the disk limit is reached", PATIENCE, || async { pipe.dropped("disk_full").await > 0.0 })
+            .await;
         assert!(pipe.disk_bytes() <= 1_048_576 + 4096, "{}", pipe.disk_bytes());
         pipe.kill().await;
         pipe.restart().await;
         let healed = now_ms();
         pipe.receiver.faults().heal();
-        until("the newest is delivered", PATIENCE, || async { pipe.newest_ms() > healed }).await;
+        until("the newest samples are delivered", PATIENCE, || async { pipe.newest_ms() > healed }).await;
         let report = pipe.end().await;
         assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
-        assert!(report.lost > 0, "the oldest is gone: {report:#?}");
+        assert!(report.lost > 0, "the oldest samples were dropped: {report:#?}");
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_is_ridden_out_in_memory_and_used_again_when_there_is_room() {
+async fn full_disk_falls_back_to_memory_and_recovers() {
     calmly(async || {
         let mut pipe = Pipe::on_small_disk("4m").await;
         pipe.flows().await;
         let ballast = pipe.fill_disk();
         pipe.receiver.faults().fail(DOWN, Lasts::UntilHealed);
-        until("the component says that the disk is full", PATIENCE, || async {
+        until("the component reports a full disk", PATIENCE, || async {
             pipe.get("/-/healthy").await.1.contains("No space left") || pipe.log().contains("No space left")
         })
         .await;
@@ -179,7 +180,7 @@ async fn a_full_disk_is_ridden_out_in_memory_and_used_again_when_there_is_room()
         pipe.flows().await;
         pipe.free_disk(&ballast);
         pipe.receiver.faults().fail(DOWN, Lasts::UntilHealed);
-        until("it is written to again", PATIENCE, || async {
+        until("the disk is written to again", PATIENCE, || async {
             metric_sum(&pipe.metrics().await, "collector_remote_write_disk_bytes").unwrap_or_default() > 0.0
         })
         .await;
@@ -187,13 +188,13 @@ async fn a_full_disk_is_ridden_out_in_memory_and_used_again_when_there_is_room()
         pipe.flows().await;
         let report = pipe.end().await;
         whole(&report);
-        assert!(report.gaps <= report.expected / 4, "scraping went on: {report:#?}");
+        assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wall_clock_that_is_stepped_neither_loses_nor_reorders_samples() {
+async fn wall_clock_step_neither_loses_nor_reorders_samples() {
     calmly(async || {
         let clock = tempfile::NamedTempFile::new().unwrap();
         let step = |offset: &str| std::fs::write(clock.path(), offset).unwrap();
@@ -204,7 +205,8 @@ async fn a_wall_clock_that_is_stepped_neither_loses_nor_reorders_samples() {
             step(offset);
             pause(3).await;
         }
-        until("the step is seen", PATIENCE, || async { pipe.log().contains("clock stepped") }).await;
+        until("the clock step is detected", PATIENCE, || async { pipe.log().contains("clock stepped") })
+            .await;
         pipe.flows().await;
         whole_but_for(1, &pipe.end().await);
     })
@@ -221,8 +223,9 @@ async fn retry_after_is_respected_and_a_rejected_request_is_split() {
             .fail(Failure { status: 429, retry_after: Some(Duration::from_secs(3)) }, Lasts::Requests(1));
         pause(6).await;
         let answers = pipe.receiver.answers();
-        let asked = answers.iter().position(|answer| answer.status == 429).expect("one request was put off");
-        let next = answers.get(asked + 1).expect("it was sent again");
+        let asked =
+            answers.iter().position(|answer| answer.status == 429).expect("one request was throttled");
+        let next = answers.get(asked + 1).expect("the request was retried");
         assert!(next.at_ms - answers[asked].at_ms >= 2900, "{answers:?}");
         pipe.receiver.faults().fail(Failure { status: 400, retry_after: None }, Lasts::Requests(1));
         pause(4).await;
@@ -237,7 +240,7 @@ async fn retry_after_is_respected_and_a_rejected_request_is_split() {
 
 /// A negative control, which shows that the tests above would detect a loss.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_taken_away_is_noticed() {
+async fn deleted_queue_is_detected_as_loss() {
     calmly(async || {
         let mut pipe = in_an_outage(4).await;
         pipe.kill().await;

@@ -17,7 +17,7 @@ fn examples() -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_example_is_written_canonically_and_runs() {
+async fn each_example_is_formatted_and_runs() {
     let folder = tempfile::tempdir().unwrap();
     let mut runs = tokio::task::JoinSet::new();
     let examples = examples();
@@ -62,7 +62,7 @@ async fn each_example_is_written_canonically_and_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_reference_is_what_the_program_says() {
+async fn committed_reference_matches_generated_reference() {
     let folder = tempfile::tempdir().unwrap();
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
     let fresh = folder.path().join("reference");

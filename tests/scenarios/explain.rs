@@ -59,7 +59,7 @@ async fn settled(cluster: &LocalCluster) -> BTreeMap<String, String> {
         }
         before = now;
     }
-    panic!("targets go on moving: {before:#?}");
+    panic!("target ownership did not converge: {before:#?}");
 }
 
 async fn epoch(cluster: &LocalCluster, node: usize) -> f64 {
@@ -68,13 +68,13 @@ async fn epoch(cluster: &LocalCluster, node: usize) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_explains_its_targets_and_foretells_its_moves() {
+async fn cluster_explains_targets_and_predicts_moves() {
     let targets = Targets::start(TargetOptions { targets: TARGETS, series: 20, ..TargetOptions::default() })
         .await
         .unwrap();
     let cluster =
         LocalCluster::start(ClusterOptions::new(collector(), config(&targets.sd_url()))).await.unwrap();
-    until("all targets are scraped and a table is written", PATIENCE, || async {
+    until("all targets are scraped and a placement table is published", PATIENCE, || async {
         !owners(&cluster).await.is_empty()
             && epoch(&cluster, 0).await >= 1.0
             && epoch(&cluster, 2).await >= 1.0
@@ -94,7 +94,7 @@ async fn a_cluster_explains_its_targets_and_foretells_its_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_that_one_job_drops_and_another_scrapes_is_told_of_both() {
+async fn target_dropped_by_one_job_and_scraped_by_another_reports_both() {
     let targets =
         Targets::start(TargetOptions { targets: 1, series: 1, ..TargetOptions::default() }).await.unwrap();
     let url = targets.sd_url();
@@ -145,7 +145,7 @@ async fn explains_each_target(cluster: &LocalCluster) {
         let answer = ask(cluster, &["explain", &url]).await.ok()?;
         (answer["targets"][0]["views"].as_array()?.len() == 3).then_some(answer)
     };
-    until("all three tell their view", PATIENCE, async || all_views().await.is_some()).await;
+    until("all three nodes report their view", PATIENCE, async || all_views().await.is_some()).await;
     let answer = ask(cluster, &["explain", &url]).await.unwrap();
     let target = &answer["targets"][0];
     assert_eq!((answer["found"].as_u64(), target["owner"].as_str()), (Some(1), Some(&*owner)), "{answer:#}");
@@ -180,7 +180,7 @@ async fn searches(cluster: &LocalCluster) {
         serde_json::from_str::<Value>(&text).unwrap()["data"].take()
     };
     let urls: Vec<String> = settled(cluster).await.into_keys().collect();
-    until("the third and fourth of all are listed", PATIENCE, async || {
+    until("the third and fourth targets are listed", PATIENCE, async || {
         let found = data("targets?scope=cluster&q=NORTH&health=up&limit=2&after=2").await;
         let listed = found["activeTargets"].as_array().unwrap().iter().map(|one| &one["scrapeUrl"]);
         found["count"] == TARGETS && listed.eq(&urls[2..4])
@@ -203,7 +203,7 @@ async fn foretells_a_newcomer(cluster: &LocalCluster) {
         .collect();
     assert!(!expected.is_empty(), "{told:#}");
     cluster.join().await.unwrap();
-    until("the moves are those that were told", PATIENCE, || async {
+    until("the moves match the prediction", PATIENCE, || async {
         let moved: BTreeMap<_, _> =
             owners(cluster).await.into_iter().filter(|(url, owner)| before[url] != *owner).collect();
         moved == expected

@@ -31,16 +31,16 @@ fn config(papers: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
+async fn external_clients_need_tls_and_auth_but_components_do_not() {
     let folder = tempfile::tempdir().unwrap();
-    let (papers, authority) = (folder.path().join("papers"), Authority::new());
+    let (papers, authority) = (folder.path().join("certificates"), Authority::new());
     authority.write(&papers, "localhost", &[&authority]);
     let (program, api) = start(folder.path(), "guarded", &config(&papers));
     let port = api.rsplit_once(':').unwrap().1;
     let url = |path: &str| format!("https://localhost:{port}{path}");
     let tls = format!("tls_config {{\nca_file = \"{}/ca.pem\"\n}}\n", papers.display());
     let login = tls.clone() + "basic_auth {\nusername = \"me\"\npassword = \"let-me-in\"\n}";
-    until("it answers", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200).await;
+    until("the server responds", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200).await;
     assert_eq!(ask(&url("/-/ready"), &tls).await.0, 401);
     assert_eq!(
         ask(&url("/-/ready"), &(tls.clone() + "basic_auth {\nusername = \"me\"\npassword = \"x\"\n}"))
@@ -49,7 +49,7 @@ async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
         401
     );
     assert_eq!(ask(&format!("http://{api}/-/ready"), &login).await.0, 400);
-    until("the program scrapes itself", PATIENCE, async || {
+    until("the collector scrapes itself", PATIENCE, async || {
         ask(&url("/api/v1/targets"), &login).await.1.contains("\"health\":\"up\"")
     })
     .await;
@@ -57,7 +57,7 @@ async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
     // A new certificate from another CA is used from the next connection onwards.
     let other = Authority::new();
     other.write(&papers, "localhost", &[&other]);
-    until("the new certificate is shown", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200)
+    until("the new certificate is served", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200)
         .await;
 
     // If the new password refers to an unset variable, the reload fails and the old password stays in effect.
@@ -71,7 +71,7 @@ async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_goes_where_write_to_says() {
+async fn logs_are_forwarded_to_write_to() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port();
     let sink = source(port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
@@ -80,8 +80,11 @@ async fn the_log_goes_where_write_to_says() {
         "logging {{\n\twrite_to = [loki.write.out.receiver]\n}}\n\nloki.write \"out\" {{\n\tendpoint {{\n\t\turl = \
          \"http://127.0.0.1:{port}/loki/api/v1/push\"\n\t}}\n}}\n"
     );
-    let (program, _) = start(folder.path(), "telling", &config);
+    let (program, _) = start(folder.path(), "sender", &config);
     let has = |text: &str| std::fs::read_to_string(receiver.log()).unwrap().contains(text);
-    until("its lines arrive", PATIENCE, async || has("component=\\\"alloy\\\"") && has("sending to")).await;
+    until("the collector's log lines arrive", PATIENCE, async || {
+        has("component=\\\"alloy\\\"") && has("sending to")
+    })
+    .await;
     program.stop(PATIENCE).await.unwrap();
 }

@@ -38,7 +38,7 @@ async fn target(pipe: &Pipe, hostile: &Hostile) -> serde_json::Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hostile_targets_fail_alone_in_bounded_memory() {
+async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
     calmly(async || {
     let kinds = [
         (Kind::Bomb, "body size limit exceeded"),
@@ -66,7 +66,7 @@ async fn hostile_targets_fail_alone_in_bounded_memory() {
     let before = rss(&pipe);
     pipe.add_blocks(&scrape).await;
     for (server, kind, cause) in &hostile {
-        until(&format!("{kind:?} is seen to fail"), PATIENCE, || async {
+        until(&format!("{kind:?} is reported as down"), PATIENCE, || async {
             let target = target(&pipe, server).await;
             let error = target["lastError"].as_str().unwrap_or_default();
             // A slow machine may run out of time before it reaches the limit.
@@ -75,7 +75,7 @@ async fn hostile_targets_fail_alone_in_bounded_memory() {
         })
         .await;
     }
-    until("a wide label is no failure", PATIENCE, || async { target(&pipe, &wide).await["health"] == "up" }).await;
+    until("the target with a long label is up", PATIENCE, || async { target(&pipe, &wide).await["health"] == "up" }).await;
     pause(6).await;
     let grown = rss(&pipe).saturating_sub(before);
     assert!(grown <= 2 * BODY_LIMIT * AT_IT + NOISE, "grew by {} MiB", grown >> 20);
@@ -86,7 +86,7 @@ async fn hostile_targets_fail_alone_in_bounded_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hostile_receivers_delay_no_other_endpoint_and_name_themselves() {
+async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
     calmly(async || {
         let mut endpoints = String::new();
         let mut hostile = Vec::new();
@@ -103,7 +103,7 @@ async fn hostile_receivers_delay_no_other_endpoint_and_name_themselves() {
         let mut pipe = Pipe::beside(&endpoints, &[]).await;
         pipe.flows().await;
         for (server, name) in &hostile {
-            until(&format!("{name} shows"), PATIENCE, || async {
+            until(&format!("{name} is reported in health and metrics"), PATIENCE, || async {
                 let (status, health) = pipe.get("/-/healthy").await;
                 let metrics = pipe.metrics().await;
                 let counted = metrics.lines().any(|line| {

@@ -34,7 +34,7 @@ async fn allow(server: &ApiServer, file: &std::path::Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rights_that_are_printed_are_enough_and_what_is_not_there_yet_is_waited_for() {
+async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("config.alloy");
     let server = ApiServer::start().await;
@@ -49,7 +49,7 @@ async fn the_rights_that_are_printed_are_enough_and_what_is_not_there_yet_is_wai
     command.args(["run", &format!("--server.http.listen-addr={api}")]);
     command.arg(format!("--storage.path={}", folder.path().join("data").display())).arg(&file);
     let process = Process::spawn("collector", command, &folder.path().join("log")).unwrap();
-    until("it waits for the secret", PATIENCE, || async {
+    until("the collector waits for the secret", PATIENCE, || async {
         let (status, text) = get(&format!("http://{api}/-/ready")).await;
         status == 503
             && text.contains("remote.kubernetes.secret.receiver does not run yet")
@@ -91,7 +91,7 @@ async fn owners(api: &str) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_share_what_a_service_monitor_names() {
+async fn nodes_share_service_monitor_targets() {
     const TARGETS: usize = 40;
     let server = ApiServer::start().await;
     server.apply(json!({
@@ -126,9 +126,12 @@ async fn nodes_share_what_a_service_monitor_names() {
         let of_first = owners.iter().filter(|(_, owner)| owner == "first").count();
         urls.len() == TARGETS && owners.len() == TARGETS && (1..TARGETS).contains(&of_first)
     };
-    until("each target has one owner of two", PATIENCE, || async { shared(&owners(&address).await) }).await;
+    until("each target is owned by one of the two nodes", PATIENCE, || async {
+        shared(&owners(&address).await)
+    })
+    .await;
     second.stop(PATIENCE).await.unwrap();
-    until("the first has all", PATIENCE, || async {
+    until("the first node owns all targets", PATIENCE, || async {
         let owners = owners(&address).await;
         owners.len() == TARGETS && owners.iter().all(|(_, owner)| owner == "first")
     })

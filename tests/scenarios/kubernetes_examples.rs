@@ -58,7 +58,7 @@ async fn check(example: PathBuf, folder: PathBuf) {
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    panic!("{name} finds other targets: {:#}", found["data"]["activeTargets"]);
+    panic!("{name} discovered unexpected targets: {:#}", found["data"]["activeTargets"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

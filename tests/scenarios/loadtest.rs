@@ -15,7 +15,7 @@ use tokio::process::Command;
 const SMALL: &str = "cluster: {nodes: 3}\ntargets: {count: 18, series: 10, interval: 1s}\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn planned_changes_of_a_real_cluster_keep_their_promises_and_exit_with_0() {
+async fn planned_cluster_changes_meet_guarantees_and_exit_with_0() {
     calmly(async || {
         let steps = "for: 10s\nsteps:\n- {at: 3s, join: 1}\n- {at: 6s, leave: oldest}\n";
         let (code, report) = play(&format!("{SMALL}{steps}")).await;
@@ -28,7 +28,7 @@ async fn planned_changes_of_a_real_cluster_keep_their_promises_and_exit_with_0()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_lines_go_along_and_a_killed_node_reads_on_where_it_was() {
+async fn killed_node_resumes_reading_logs_at_its_position() {
     calmly(async || {
         let head = "logs: {rate: 200, files: 9, rotate: 1m}\nsteady_after: 20s\nfor: 26s\nsteps:\n";
         let steps = "- {at: 2s, kill: 3}\n- {at: 9s, start_again: 3}\n- {at: 14s, targets: {replace: 4}}\n";
@@ -46,7 +46,7 @@ async fn log_lines_go_along_and_a_killed_node_reads_on_where_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_that_may_cost_nothing_breaks_its_promise_and_exits_with_1() {
+async fn kill_with_zero_gap_allowance_fails_and_exits_with_1() {
     let steps = "steps:\n- {at: 2s, kill: any, detection: 2s, allow: {gaps: 0}}\nfor: 8s\n";
     let (code, report) = play(&format!("{SMALL}{steps}")).await;
     assert_eq!((code, &report["passed"]), (Some(1), &Value::Bool(false)), "{report:#}");
@@ -54,7 +54,7 @@ async fn a_kill_that_may_cost_nothing_breaks_its_promise_and_exits_with_1() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_usage_exits_with_2_before_anything_starts() {
+async fn invalid_usage_exits_with_2_before_startup() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("broken.yaml");
     std::fs::write(&file, "steps:\n- at: 5s\n  kil: any\n").unwrap();
@@ -85,7 +85,7 @@ async fn wrong_usage_exits_with_2_before_anything_starts() {
 }
 
 #[test]
-fn the_scenarios_that_are_shipped_make_sense() {
+fn shipped_scenarios_are_valid() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/loadtest");
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -99,7 +99,7 @@ fn the_scenarios_that_are_shipped_make_sense() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_line_of_rotated_files_is_lost_and_none_doubled_unless_the_collector_is_killed() {
+async fn rotated_files_lose_no_lines_and_duplicate_only_after_kill() {
     let load = ["--rate", "1000", "--files", "30", "--rotate", "2s", "--for", "15s", "--outage", "3s"];
     let output = loadtest(&[&["logs", "--output", "json"], &load[..]].concat()).await;
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -111,7 +111,7 @@ async fn no_line_of_rotated_files_is_lost_and_none_doubled_unless_the_collector_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn targets_and_judge_alone_serve_a_collector_elsewhere() {
+async fn standalone_targets_and_receiver_serve_external_collector() {
     let folder = tempfile::tempdir().unwrap();
     let spawn = |name: &str, arguments: &[&str]| {
         let mut command = Command::new(collector());
@@ -166,7 +166,7 @@ async fn targets_and_judge_alone_serve_a_collector_elsewhere() {
         format!("--storage.path={}", folder.path().join("data").display()),
     );
     let _scrapes = spawn("collector", &["run", &listen, &storage, config.to_str().unwrap()]);
-    until("the judge has seen all targets", Duration::from_secs(60), || async {
+    until("the receiver has seen all targets", Duration::from_secs(60), || async {
         let (_, report) = get(&format!("http://{judge}/report")).await;
         let report: Value = serde_json::from_str(&report).unwrap();
         report["targets"] == 5 && report["totals"]["series"].as_u64() >= Some(5 * 20)

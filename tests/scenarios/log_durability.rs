@@ -128,7 +128,7 @@ impl Fixture {
         let _collector = self.start("").await;
         let count = |item: &&str| self.accepted.lock().matches(item).count();
         let all = [items, &["end-of-file"]].concat();
-        until("everything arrives", PATIENCE, async || all.iter().all(|item| count(item) > 0)).await;
+        until("all items arrive", PATIENCE, async || all.iter().all(|item| count(item) > 0)).await;
         items.iter().map(count).collect()
     }
 }
@@ -142,7 +142,7 @@ async fn reaches(address: &str, metric: &str, value: f64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sigterm_during_an_outage_loses_and_duplicates_nothing() {
+async fn sigterm_during_outage_loses_and_duplicates_nothing() {
     let fixture = Fixture::new().await;
     fixture.append("first-line\nsecond-line\n2026-01-02T03:04:05Z stdout P partial-line\n");
     let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{LIMIT}")).await;
@@ -159,7 +159,7 @@ async fn sigterm_during_an_outage_loses_and_duplicates_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sigkill_loses_neither_lines_of_files_nor_pushed_data_that_is_on_disk() {
+async fn sigkill_loses_neither_file_lines_nor_spilled_pushes() {
     let fixture = Fixture::new().await;
     fixture.append("first-line\ndelayed-line\n");
     let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{LIMIT}\n}}");

@@ -39,7 +39,7 @@ async fn push(port: u16, from: usize, to: usize) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_outlast_an_absent_receiver_and_a_restart() {
+async fn lines_survive_receiver_outage_and_restart() {
     let folder = tempfile::tempdir().unwrap();
     let [pushed, received] = [free_port(), free_port()];
     let write = format!(
@@ -48,14 +48,15 @@ async fn lines_outlast_an_absent_receiver_and_a_restart() {
     );
     let gateway = source(pushed, "loki.write.out.receiver") + &write;
     let (first, api) = start(folder.path(), "gateway", &gateway);
-    until("lines are taken", PATIENCE, || push(pushed, 0, 50)).await;
+    until("lines are accepted", PATIENCE, || push(pushed, 0, 50)).await;
     // Components listen before the API is open.
-    until("it is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200).await;
+    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+        .await;
     let health = get(&format!("http://{api}/metrics")).await.1;
     assert!(health.contains("loki_source_api_entries_written"), "{health}");
     first.stop(PATIENCE).await.unwrap();
     let (_again, _) = start(folder.path(), "gateway", &gateway);
-    until("lines are taken again", PATIENCE, || push(pushed, 50, 100)).await;
+    until("lines are accepted after the restart", PATIENCE, || push(pushed, 50, 100)).await;
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(folder.path(), "receiver", &sink);
     let arrived = || -> Vec<usize> {
@@ -65,5 +66,5 @@ async fn lines_outlast_an_absent_receiver_and_a_restart() {
     };
     until("all lines arrive", PATIENCE, || async { arrived().len() >= 100 }).await;
     let all = arrived();
-    assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (100, 100), "each once");
+    assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (100, 100), "each line arrives once");
 }

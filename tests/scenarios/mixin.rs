@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
-const LOGS: &str = "only nodes with loki.write have queues of lines; their page of the reference lists it";
+const LOGS: &str = "only nodes with loki.write have log queues; its reference page lists the metric";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
 const ONCE_IT_HAPPENS: [(&str, &str); 7] = [
@@ -169,7 +169,7 @@ async fn shown_metrics() -> BTreeSet<String> {
     let cluster = LocalCluster::start(ClusterOptions::new(crate::support::collector(), pipeline.to_string()))
         .await
         .unwrap();
-    until("samples are sent and clocks compared", Duration::from_secs(30), || async {
+    until("samples are sent and clock skew is measured", Duration::from_secs(30), || async {
         let text = cluster.node(0).unwrap().metrics().await.unwrap_or_default();
         let sent = loadtest::local_cluster::metric_sum(&text, "prometheus_remote_storage_samples_total")
             .unwrap_or_default();
@@ -189,8 +189,7 @@ async fn shown_metrics() -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_metric_of_the_mixin_is_shown_by_a_cluster_at_work_and_so_is_every_one_that_alloys_dashboards_read()
- {
+async fn cluster_exposes_every_metric_used_by_mixin_and_alloy_dashboards() {
     let shown = shown_metrics().await;
     let recorded: BTreeSet<String> = rules("rules.yaml").into_iter().filter_map(|rule| rule.record).collect();
     let excused = |name: &str| ONCE_IT_HAPPENS.iter().any(|(excused, _)| *excused == name);
@@ -199,11 +198,11 @@ async fn every_metric_of_the_mixin_is_shown_by_a_cluster_at_work_and_so_is_every
         .iter()
         .filter(|(name, _)| !shown.contains(*name) && !recorded.contains(*name) && !excused(name))
         .collect();
-    assert!(missing.is_empty(), "nobody shows these, and somebody reads them: {missing:#?}");
+    assert!(missing.is_empty(), "the mixin uses metrics that no node exposes: {missing:#?}");
     let alloys: Vec<_> = ALLOYS.iter().filter(|name| !shown.contains(**name)).collect();
-    assert!(alloys.is_empty(), "Alloy's dashboards miss {alloys:?}");
+    assert!(alloys.is_empty(), "metrics for Alloy's dashboards are missing: {alloys:?}");
     let idle: Vec<_> = ONCE_IT_HAPPENS.iter().filter(|(name, _)| !read.contains_key(*name)).collect();
-    assert!(idle.is_empty(), "nobody reads these, so they need no excuse: {idle:?}");
+    assert!(idle.is_empty(), "the mixin does not use these exempted metrics: {idle:?}");
 }
 
 #[tokio::test]
@@ -220,7 +219,7 @@ async fn alerts_pass_their_tests_in_promtool() {
 }
 
 #[test]
-fn every_alert_says_what_it_means_and_has_its_section_in_the_runbook_and_its_test() {
+fn every_alert_has_annotations_runbook_section_and_test() {
     let runbook = std::fs::read_to_string(file("docs/alerts.md")).unwrap();
     let sections: Vec<_> = runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect();
     let tests = std::fs::read_to_string(file("deploy/mixin/alerts_test.yaml")).unwrap();
@@ -237,9 +236,9 @@ fn every_alert_says_what_it_means_and_has_its_section_in_the_runbook_and_its_tes
         }
         assert_eq!(rule.annotations["runbook_url"], format!("docs/alerts.md#{}", name.to_ascii_lowercase()));
         assert!(sections.contains(&name), "docs/alerts.md has no section {name}");
-        assert!(tests.contains(&format!("  - name: {name}\n")), "alerts_test.yaml has no test of {name}");
+        assert!(tests.contains(&format!("  - name: {name}\n")), "alerts_test.yaml has no test for {name}");
     }
     let named: Vec<_> = alerts.iter().filter_map(|rule| rule.alert.as_deref()).collect();
     let stale: Vec<_> = sections.iter().filter(|section| !named.contains(*section)).collect();
-    assert!(stale.is_empty(), "docs/alerts.md has sections of no alert: {stale:?}");
+    assert!(stale.is_empty(), "docs/alerts.md has sections for alerts that do not exist: {stale:?}");
 }

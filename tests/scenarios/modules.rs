@@ -25,7 +25,7 @@ async fn is_running(api: &str, path: &str, id: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn imported_definitions_outlast_their_server_and_a_restart() {
+async fn imported_module_survives_server_outage_and_restart() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(|_| answer(200, LIBRARY)).await;
     let config = format!(
@@ -34,11 +34,13 @@ async fn imported_definitions_outlast_their_server_and_a_restart() {
     );
     let (first, api) = start(folder.path(), "importing", &config);
     until("the library is used", PATIENCE, || is_running(&api, "components", "lib.own.a")).await;
-    until("it is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200).await;
+    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+        .await;
     first.stop(PATIENCE).await.unwrap();
     drop(server);
     let (_second, api) = start(folder.path(), "importing", &config);
-    until("it runs without the server", PATIENCE, || is_running(&api, "components", "lib.own.a")).await;
+    until("the module runs without the server", PATIENCE, || is_running(&api, "components", "lib.own.a"))
+        .await;
     assert!(is_running(&api, "modules/lib.own.a/components", "prometheus.exporter.self.me").await);
     let page = async |path| get(&format!("http://{api}{path}")).await.1;
     let hash: String = Sha256::digest(LIBRARY).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -54,7 +56,7 @@ async fn imported_definitions_outlast_their_server_and_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_says_what_runs_and_a_bad_text_of_it_changes_nothing() {
+async fn remote_config_is_applied_and_invalid_update_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let one = |name: &str| format!("prometheus.exporter.self {name:?} {{ }}\n");
     let remote = ConfigServer::start(&one("a")).await;
@@ -62,7 +64,10 @@ async fn a_server_says_what_runs_and_a_bad_text_of_it_changes_nothing() {
         format!("remotecfg {{\n\turl = {:?}\n\tpoll_frequency = \"10s\"\n}}\n", remote.server().url(""));
     let (first, api) = start(folder.path(), "managed", &config);
     let of_server = "remotecfg/components";
-    until("the text runs", PATIENCE, || is_running(&api, of_server, "prometheus.exporter.self.a")).await;
+    until("the remote configuration is running", PATIENCE, || {
+        is_running(&api, of_server, "prometheus.exporter.self.a")
+    })
+    .await;
     remote.send(&(one("b") + "prometheus.scrap \"x\" { }"));
     let is_refused = |asked: &Asked| match asked {
         Asked::Config(request) => {
@@ -71,20 +76,21 @@ async fn a_server_says_what_runs_and_a_bad_text_of_it_changes_nothing() {
         }
         _ => false,
     };
-    until("the server is told why", PATIENCE, async || remote.asked().iter().any(is_refused)).await;
+    until("the error is reported to the server", PATIENCE, async || remote.asked().iter().any(is_refused))
+        .await;
     assert!(is_running(&api, of_server, "prometheus.exporter.self.a").await);
     first.stop(PATIENCE).await.unwrap();
     assert!(matches!(remote.asked().last(), Some(Asked::Unregister(_))));
     drop(remote);
     let (_second, api) = start(folder.path(), "managed", &config);
-    until("it runs without the server", PATIENCE, || {
+    until("the remote configuration runs without the server", PATIENCE, || {
         is_running(&api, of_server, "prometheus.exporter.self.a")
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_altered_module_cache_is_logged_and_does_not_run() {
+async fn altered_module_cache_is_logged_and_not_run() {
     let directory = tempfile::tempdir().unwrap();
     let library = "declare \"own\" {\n\texport \"word\" { value = \"original\" }\n}\n";
     let is_up = std::sync::atomic::AtomicBool::new(true);

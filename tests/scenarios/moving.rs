@@ -79,7 +79,7 @@ impl Stage {
     /// Restores the receiver and waits until no samples are held back or delayed.
     async fn heal(&self, nodes: &[usize]) {
         self.receiver.faults().heal();
-        until("nothing is held back any more", Duration::from_secs(30), || async {
+        until("no samples are held", Duration::from_secs(30), || async {
             let mut held = 0.0;
             for node in nodes {
                 held += self.sum(*node, "collector_remote_write_held_samples").await;
@@ -114,13 +114,13 @@ fn whole(report: &Report) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_while_the_receiver_is_down_waits_for_those_who_had_its_targets() {
+async fn node_joining_during_outage_waits_for_previous_owners() {
     calmly(async || {
         let stage = Stage::start(2).await;
         stage.receiver.faults().fail(DOWN, Lasts::UntilHealed);
         pause(4).await;
         stage.cluster.join().await.unwrap();
-        until("the newcomer holds back what it scrapes", Duration::from_secs(20), || async {
+        until("the new node holds its samples", Duration::from_secs(20), || async {
             stage.sum(2, "collector_remote_write_held_samples").await > 0.0
         })
         .await;
@@ -133,7 +133,7 @@ async fn a_node_that_joins_while_the_receiver_is_down_waits_for_those_who_had_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_leaves_while_the_receiver_is_down_leaves_its_samples_to_those_who_take_its_targets() {
+async fn node_leaving_during_outage_transfers_its_backlog() {
     calmly(async || {
         let stage = Stage::start(3).await;
         stage.receiver.faults().fail(DOWN, Lasts::UntilHealed);
@@ -149,13 +149,13 @@ async fn a_node_that_leaves_while_the_receiver_is_down_leaves_its_samples_to_tho
 /// The second node holds the backlog of the first and samples that the third scraped. All of it must reach
 /// the remaining node, in order.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_grows_and_shrinks_while_the_receiver_is_down_loses_nothing() {
+async fn scaling_out_and_in_during_outage_loses_nothing() {
     calmly(async || {
         let stage = Stage::start(2).await;
         stage.receiver.faults().fail(DOWN, Lasts::UntilHealed);
         pause(2).await;
         stage.cluster.join().await.unwrap();
-        until("the newcomer holds back what it scrapes", Duration::from_secs(20), || async {
+        until("the new node holds its samples", Duration::from_secs(20), || async {
             stage.sum(2, "collector_remote_write_held_samples").await > 0.0
         })
         .await;

@@ -38,9 +38,7 @@ async fn install_python() -> Option<PathBuf> {
     }
     let made = Command::new("python3").args(["-m", "venv"]).arg(&folder).output().await;
     if !made.is_ok_and(|made| made.status.success()) {
-        eprintln!(
-            "SKIPPED: there is no Python with venv on this machine; Debian's package python3-venv has it"
-        );
+        eprintln!("SKIPPED: Python with venv is not installed; install the Debian package python3-venv");
         return None;
     }
     let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
@@ -62,7 +60,7 @@ async fn victoria_logs() -> Option<PathBuf> {
     let built =
         go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", folder).output().await.unwrap();
     if built.status.code() == Some(127) {
-        eprintln!("SKIPPED: there is no Go on this machine, which builds VictoriaLogs");
+        eprintln!("SKIPPED: Go is not installed; it is required to build VictoriaLogs");
         return None;
     }
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
@@ -76,7 +74,7 @@ fn script(name: &str) -> PathBuf {
 /// Runs a script. On failure, prints its output and the end of `log`.
 async fn succeed(mut script: Command, log: &Path) {
     let script = script.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null()).kill_on_drop(true).output();
-    let done = timeout(PATIENCE, script).await.expect("the script has no end").unwrap();
+    let done = timeout(PATIENCE, script).await.expect("the script timed out").unwrap();
     let log = std::fs::read_to_string(log).unwrap_or_default();
     let log = &log[log.floor_char_boundary(log.len().saturating_sub(3000))..];
     let said = [&done.stdout, &done.stderr].map(|text| String::from_utf8_lossy(text).into_owned()).concat();
@@ -84,7 +82,7 @@ async fn succeed(mut script: Command, log: &Path) {
 }
 
 #[tokio::test]
-async fn nothing_of_a_real_sdk_is_lost_or_changed() {
+async fn sdk_data_is_delivered_complete_and_unchanged() {
     let Some(python) = python().await else { return };
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(python);
@@ -94,10 +92,10 @@ async fn nothing_of_a_real_sdk_is_lost_or_changed() {
 }
 
 #[tokio::test]
-async fn a_stack_in_containers_has_the_trace_the_line_and_the_exemplar_of_a_request() {
+async fn container_stack_delivers_trace_log_and_exemplar_of_request() {
     let may = Command::new("unshare").args(["--net", "--mount", "true"]).output().await;
     if !may.is_ok_and(|output| output.status.success()) {
-        return eprintln!("SKIPPED: Docker Engine runs only as root, in namespaces of its own");
+        return eprintln!("SKIPPED: Docker Engine requires root and its own namespaces");
     }
     let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
     let folder = tempfile::tempdir().unwrap();

@@ -29,7 +29,7 @@ impl Island {
             .args(["--map-root-user", "--net", "--mount", "sleep", "600"])
             .kill_on_drop(true)
             .stdin(Stdio::null());
-        let island = Self { process: command.spawn().expect("unshare (util-linux) runs") };
+        let island = Self { process: command.spawn().expect("failed to run unshare (util-linux)") };
         let mut script = "mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link add hub type bridge && ip link set hub up".to_owned();
         for node in 1..=NODES {
             write!(
@@ -40,7 +40,7 @@ impl Island {
             .unwrap();
         }
         // Right after its start the process may not have its namespaces yet.
-        until("its namespaces are there", Duration::from_secs(10), || async {
+        until("the namespaces exist", Duration::from_secs(10), || async {
             std::fs::read_link("/proc/self/ns/net").ok()
                 != std::fs::read_link(format!("/proc/{}/ns/net", island.pid())).ok()
         })
@@ -49,7 +49,7 @@ impl Island {
         let made = island.enter().args(["sh", "-c", &script]).output().await.unwrap();
         assert!(
             made.status.success(),
-            "network namespaces can't be made: {}",
+            "failed to create network namespaces: {}",
             String::from_utf8_lossy(&made.stderr)
         );
         island
@@ -143,7 +143,7 @@ async fn cluster(policy: &str, folder: &Path) -> (Island, Vec<Process>) {
     std::fs::write(folder.join("config.alloy"), config).unwrap();
     let island = Island::new().await;
     let nodes: Vec<Process> = (1..=NODES).map(|node| island.start(node, policy, folder)).collect();
-    until("all share", Duration::from_secs(30), || async {
+    until("all nodes share the targets", Duration::from_secs(30), || async {
         island.targets_of(1..=NODES).await == Some(TARGETS)
             && island.targets(1).await.is_some_and(|share| share > 0)
     })
@@ -152,7 +152,7 @@ async fn cluster(policy: &str, folder: &Path) -> (Island, Vec<Process>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_sides_of_a_cut_scrape_everything_and_share_again_within_ten_seconds_after_the_heal() {
+async fn both_sides_scrape_everything_and_converge_after_partition() {
     calmly(async || {
         let folder = tempfile::tempdir().unwrap();
         let (island, _nodes) = cluster("both", folder.path()).await;
@@ -163,7 +163,7 @@ async fn both_sides_of_a_cut_scrape_everything_and_share_again_within_ten_second
         })
         .await;
         island.link(1, "up").await;
-        until("all share again", Duration::from_secs(10), || async {
+        until("all nodes share the targets again", Duration::from_secs(10), || async {
             island.targets(1).await == Some(share) && island.targets_of(1..=NODES).await == Some(TARGETS)
         })
         .await;
@@ -172,7 +172,7 @@ async fn both_sides_of_a_cut_scrape_everything_and_share_again_within_ten_second
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_link_is_cut_stops_before_the_majority_takes_over_and_shares_again_after_the_heal() {
+async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
     calmly(async || {
         let folder = tempfile::tempdir().unwrap();
         let (island, nodes) = cluster("majority", folder.path()).await;
@@ -185,16 +185,19 @@ async fn a_node_whose_link_is_cut_stops_before_the_majority_takes_over_and_share
             let taken = island.targets_of(2..=NODES).await;
             let kept = island.targets(cut_off).await;
             if taken == Some(TARGETS) {
-                assert_eq!(kept, Some(0), "it had stopped before");
+                assert_eq!(kept, Some(0), "the isolated node must stop first");
                 break;
             }
-            assert!(began.elapsed() < Duration::from_secs(20), "not taken over: {taken:?}, {kept:?}");
+            assert!(
+                began.elapsed() < Duration::from_secs(20),
+                "the majority did not take over: {taken:?}, {kept:?}"
+            );
         }
         let log = std::fs::read_to_string(nodes[cut_off - 1].log()).unwrap();
         assert!(log.contains("no majority of the cluster hears this node"), "{log}");
 
         island.link(cut_off, "up").await;
-        until("all share again", Duration::from_secs(20), || async {
+        until("all nodes share the targets again", Duration::from_secs(20), || async {
             island.targets(cut_off).await == Some(share)
                 && island.targets_of(1..=NODES).await == Some(TARGETS)
         })

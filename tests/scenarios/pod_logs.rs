@@ -97,7 +97,7 @@ async fn doubled(receiver: &Process, lines: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_go() {
+async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
     let folder = tempfile::tempdir().unwrap();
     let received = free_port();
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
@@ -119,10 +119,10 @@ async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_
     pods.write(Duration::from_secs(8)).await;
     let (_, metrics) = get(&format!("http://{other}/metrics")).await;
     let read = metric_sum(&metrics, "collector_source_kubernetes_entries_total").unwrap();
-    assert!(read > 0.0 && (read as usize) < PODS * pods.lines, "the second had its share: {read}");
+    assert!(read > 0.0 && (read as usize) < PODS * pods.lines, "the second node read only its share: {read}");
     second.stop(PATIENCE).await.unwrap();
     pods.write(Duration::from_secs(3)).await;
-    assert_eq!(doubled(&receiver, pods.lines).await, 0, "nobody died");
+    assert_eq!(doubled(&receiver, pods.lines).await, 0, "no node has crashed");
     // If an event recurs while its node is down, only the last occurrence can be recovered.
     pods.repeats = false;
     pods.write(Duration::from_secs(2)).await;
@@ -132,13 +132,13 @@ async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_
     let doubled = doubled(&receiver, pods.lines).await;
     assert!(
         doubled < PODS * pods.lines / 2,
-        "{doubled} of {} lines came again, as if the logs were read anew",
+        "{doubled} of {} lines were duplicated, as if the logs were reread from the start",
         PODS * pods.lines
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_survive_the_replacement_of_all_nodes_during_an_outage() {
+async fn lines_survive_replacement_of_all_nodes_during_outage() {
     let folder = tempfile::tempdir().unwrap();
     let received = free_port();
     let mut pods = Pods::start().await;
@@ -175,7 +175,7 @@ async fn until_reading(pods: &mut Pods, address: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn objects_choose_whose_logs_are_followed_and_with_which_labels() {
+async fn podlogs_objects_select_pods_and_labels() {
     let folder = tempfile::tempdir().unwrap();
     let pods = Pods::start().await;
     pods.server.apply(json!({
@@ -211,7 +211,7 @@ async fn objects_choose_whose_logs_are_followed_and_with_which_labels() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_example_for_pods_gives_lines_the_labels_of_their_pod() {
+async fn pods_example_adds_pod_labels_to_lines() {
     let folder = tempfile::tempdir().unwrap();
     let server = ApiServer::start().await;
     server.apply(json!({

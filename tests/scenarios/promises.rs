@@ -29,7 +29,7 @@ async fn keeps_its_promises_in(folder: &Path, nodes: u32, steps: &str) -> Value 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scaling_out_and_in_costs_nothing() {
+async fn scaling_out_and_in_loses_nothing() {
     calmly(async || {
         let report = keeps_its_promises(
             3,
@@ -42,7 +42,7 @@ async fn scaling_out_and_in_costs_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_restart_costs_nothing() {
+async fn rolling_restart_loses_nothing() {
     calmly(async || {
         keeps_its_promises(3, "- {at: 3s, restart: {apart: 2s}}\n").await;
     })
@@ -50,7 +50,7 @@ async fn a_rolling_restart_costs_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cluster_may_change_while_the_receiver_is_slow_or_fails() {
+async fn membership_can_change_while_receiver_is_slow_or_failing() {
     calmly(async || {
         let slow = "- {at: 3s, receiver: {fault: slow, delay: 1s, for: 15s}}\n- {at: 6s, join: 1}\n- {at: 11s, leave: oldest}\n";
         let error = "- {at: 24s, receiver: {fault: error, status: 503, for: 10s}}\n- {at: 27s, join: 1}\n";
@@ -60,7 +60,7 @@ async fn the_cluster_may_change_while_the_receiver_is_slow_or_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kill_costs_the_slots_of_its_detection_and_doubles_none() {
+async fn kill_loses_only_detection_slots_and_duplicates_none() {
     calmly(async || {
         let steps = "- {at: 3s, kill: any, detection: 5s}\n- {at: 15s, join: 1}\n- {at: 20s, kill: oldest, detection: 5s}\n";
         // The wait for the first node ends before the second kill, which would lose the held samples.
@@ -73,7 +73,7 @@ async fn a_kill_costs_the_slots_of_its_detection_and_doubles_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stands_still_is_not_missed_for_four_seconds_and_taken_over_from_after_ten() {
+async fn short_pause_is_tolerated_and_long_pause_triggers_takeover() {
     calmly(async || {
         let folder = tempfile::tempdir().unwrap();
         let steps = "- {at: 3s, pause: {node: any, for: 4s}}\n- {at: 16s, pause: {node: any, for: 20s}}\n";
@@ -81,7 +81,11 @@ async fn a_node_that_stands_still_is_not_missed_for_four_seconds_and_taken_over_
         // Check the log rather than moved targets, because some targets move when the first placement table
         // takes effect.
         let missed = logged(folder.path(), "a node was lost");
-        assert_eq!(missed.len(), 3, "each of the others misses it once, in the long pause: {missed:#?}");
+        assert_eq!(
+            missed.len(),
+            3,
+            "each other node reports the loss once, during the long pause: {missed:#?}"
+        );
         let [.., long] = &report["steps"].as_array().unwrap()[..] else { panic!("{report:#}") };
         assert!(long["figures"]["moved"].as_u64() > Some(0), "{report:#}");
     })
@@ -89,7 +93,7 @@ async fn a_node_that_stands_still_is_not_missed_for_four_seconds_and_taken_over_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn targets_that_come_and_go_and_a_configuration_that_is_rolled_out_do_not_disturb_the_others() {
+async fn target_churn_and_config_rollout_do_not_affect_other_targets() {
     calmly(async || {
         let targets = "- {at: 3s, targets: {add: 10}}\n- {at: 12s, targets: {churn: true}}\n- {at: 16s, targets: {remove: 17}}\n";
         let block = "- at: 32s\n  configure:\n    apart: 4s\n    append: |\n      prometheus.exporter.self \"collector\" {}\n";
@@ -99,7 +103,7 @@ async fn targets_that_come_and_go_and_a_configuration_that_is_rolled_out_do_not_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_cut_moves_nothing_and_after_a_long_one_each_target_has_one_owner_again() {
+async fn short_partition_moves_nothing_and_long_partition_converges() {
     calmly(async || {
         keeps_its_promises(
             4,
@@ -113,7 +117,7 @@ async fn a_short_cut_moves_nothing_and_after_a_long_one_each_target_has_one_owne
 /// The judge still expects the targets after the block is removed, so it counts gaps from the time that the
 /// last node dropped it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_block_that_is_removed_node_by_node_is_scraped_until_the_last_and_ends_once() {
+async fn block_removed_node_by_node_is_scraped_until_last_removal() {
     calmly(async || {
         let folder = tempfile::tempdir().unwrap();
         let without = "discovery.http \"probe\" {\n\turl = \"{{SD_URL}}\"\n}\n\nprometheus.remote_write \"probe\" {\n\tendpoint {\n\t\t\
@@ -126,7 +130,7 @@ async fn a_block_that_is_removed_node_by_node_is_scraped_until_the_last_and_ends
         let wrong = ["duplicates", "refused_samples", "missing_markers", "false_markers"].map(figure);
         assert_eq!(wrong, [0; 4], "{report:#}");
         let missed = figure("most_gaps");
-        assert!((10..=15).contains(&missed), "each target is scraped as long as a node has it: {missed} of 13 s: {report:#}");
+        assert!((10..=15).contains(&missed), "each target is scraped while any node has the block: {missed} of 13 s: {report:#}");
     })
     .await;
 }

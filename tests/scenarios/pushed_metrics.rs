@@ -87,7 +87,7 @@ prometheus.remote_write "out" {{
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sigterm_delivers_acknowledged_samples_without_waiting_for_the_batch_deadline() {
+async fn sigterm_delivers_acknowledged_samples_before_batch_deadline() {
     let pipeline = Pipeline::start(true, "1h").await;
     pipeline.push(series("m", 50)).await;
     pipeline.collector.terminate().await;
@@ -95,7 +95,7 @@ async fn sigterm_delivers_acknowledged_samples_without_waiting_for_the_batch_dea
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sigterm_during_an_outage_keeps_acknowledged_samples_and_exemplars_on_disk() {
+async fn sigterm_during_outage_keeps_samples_and_exemplars_on_disk() {
     let pipeline = Pipeline::start(false, "100ms").await;
     pipeline.push(series("m", 50)).await;
     let exemplar = Exemplar { labels: Vec::new(), value: 0.5, timestamp: loadtest::clock::now_ms() };
@@ -107,7 +107,7 @@ async fn sigterm_during_an_outage_keeps_acknowledged_samples_and_exemplars_on_di
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sigkill_during_an_outage_keeps_the_samples_that_reached_the_disk() {
+async fn sigkill_during_outage_keeps_spilled_samples() {
     let pipeline = Pipeline::start(false, "100ms").await;
     pipeline.push(series("m", 50)).await;
     until("the samples are on disk", PATIENCE, || async { pipeline.items_on_disk().await == 50 }).await;

@@ -288,7 +288,7 @@ async fn drain_does_not_report_a_partial_write_as_delivered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failing_tenant_stays_in_its_partition_until_a_later_drain() {
+async fn failing_tenant_stays_in_its_partition_until_later_drain() {
     let (collector, _down) = collector_with_backlog().await;
     collector.kill().await;
     let root = collector.root();

@@ -40,7 +40,7 @@ fn now_ms() -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
+async fn changing_cluster_scrapes_every_target_once_per_interval() {
     calmly(async || {
         let folder = tempfile::tempdir().unwrap();
         let prometheus = Prometheus::start(folder.path()).await;
@@ -63,7 +63,11 @@ async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
 
         let calm = now_ms();
         let stopped = cluster.stop(1).await.unwrap();
-        assert!(stopped.status.success(), "a polite end exits 0: {}", cluster.node(1).unwrap().log_tail());
+        assert!(
+            stopped.status.success(),
+            "a graceful shutdown exits with 0: {}",
+            cluster.node(1).unwrap().log_tail()
+        );
         assert!(stopped.took < Duration::from_secs(25), "took {:?}", stopped.took);
         pause(4).await;
         cluster.join().await.unwrap();
@@ -98,7 +102,7 @@ async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
                 let last = samples.last().unwrap().0;
                 assert!(
                     last > end - 3 * INTERVAL_MS,
-                    "{selector} of {instance} did not go on: last at {last}, end {end}"
+                    "{selector} of {instance} stopped: last sample at {last}, end {end}"
                 );
             }
         }
@@ -125,7 +129,7 @@ async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
         );
 
         let anybody = cluster.nodes().into_iter().find(|node| node.is_alive()).unwrap();
-        until("any node answers for the whole cluster", PATIENCE, || async {
+        until("any node lists the targets of the whole cluster", PATIENCE, || async {
             anybody.cluster_targets().await.is_ok_and(|targets| targets.len() == TARGETS)
         })
         .await;

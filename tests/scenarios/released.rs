@@ -116,7 +116,7 @@ async fn surface(binary: &Path) -> BTreeSet<String> {
 async fn run(binary: &Path, folder: &Path, line: &str) -> std::process::Output {
     let mut command = Command::new(binary);
     command.args(line.split(' ')).current_dir(folder).kill_on_drop(true);
-    tokio::time::timeout(PATIENCE, command.output()).await.expect("it ends").unwrap()
+    tokio::time::timeout(PATIENCE, command.output()).await.expect("the command exits").unwrap()
 }
 
 /// The commands that a help text lists.
@@ -209,7 +209,7 @@ fn fields(value: &Value, path: &str, found: &mut BTreeSet<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_released_versions_had_is_still_there() {
+async fn public_names_of_released_versions_still_exist() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     if let Some(other) = std::env::var_os("RELEASED") {
         let text = components::grouped(&surface(&PathBuf::from(other)).await);
@@ -221,7 +221,7 @@ async fn what_released_versions_had_is_still_there() {
         let text = std::fs::read_to_string(&path).unwrap();
         let gone: Vec<String> =
             text.lines().flat_map(components::ungrouped).filter(|name| !now.contains(name)).collect();
-        assert!(gone.is_empty(), "{} had these, and users rely on them: {gone:#?}", path.display());
+        assert!(gone.is_empty(), "public names in {} no longer exist: {gone:#?}", path.display());
     }
 }
 

@@ -70,7 +70,7 @@ const LISTENERS: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_in_use_fails_the_reload_until_it_is_free() {
+async fn port_in_use_fails_reload_until_it_is_free() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Collector::start(&directory, "").await;
     for listener in LISTENERS {
@@ -88,7 +88,7 @@ async fn a_port_in_use_fails_the_reload_until_it_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listener_that_fails_undoes_the_changes_to_the_others() {
+async fn failing_listener_rolls_back_other_listeners() {
     let directory = tempfile::tempdir().unwrap();
     let config = |grpc: u16, http: u16| {
         format!(
@@ -106,7 +106,7 @@ async fn a_listener_that_fails_undoes_the_changes_to_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_can_move_to_another_component_in_one_reload() {
+async fn port_can_move_to_another_component_in_one_reload() {
     let directory = tempfile::tempdir().unwrap();
     let config = |ports: [u16; 2]| -> String {
         LISTENERS
@@ -153,7 +153,7 @@ async fn bad_tls_settings_fail_the_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_that_is_missing_or_has_a_bad_certificate_fails_the_reload() {
+async fn missing_file_or_invalid_certificate_fails_reload() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("empty"), "").unwrap();
     std::fs::write(directory.path().join("bad"), "not a certificate").unwrap();
@@ -171,7 +171,7 @@ async fn a_file_that_is_missing_or_has_a_bad_certificate_fails_the_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_keeps_delivering_if_its_successor_cannot_open_its_queue() {
+async fn endpoint_keeps_delivering_if_successor_cannot_open_queue() {
     let directory = tempfile::tempdir().unwrap();
     let server = Server::start(|_| answer(204, "")).await;
     let log = directory.path().join("app.log");

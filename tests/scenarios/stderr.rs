@@ -27,7 +27,7 @@ impl Piped {
         command.args(["run", &format!("--server.http.listen-addr={api}")]);
         command.arg(format!("--storage.path={}", directory.join("data").display())).arg(file);
         let piped = Self { child: command.stderr(Stdio::piped()).spawn().unwrap(), api, push_port };
-        until("it is ready", PATIENCE, async || piped.get("/-/ready").await.0 == 200).await;
+        until("the collector is ready", PATIENCE, async || piped.get("/-/ready").await.0 == 200).await;
         piped
     }
 
@@ -46,7 +46,10 @@ impl Piped {
 
     async fn stop(&mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        until("it exits", PATIENCE, || std::future::ready(self.child.try_wait().unwrap().is_some())).await;
+        until("the collector exits", PATIENCE, || {
+            std::future::ready(self.child.try_wait().unwrap().is_some())
+        })
+        .await;
         assert!(self.child.wait().unwrap().success());
     }
 }
@@ -59,7 +62,7 @@ impl Drop for Piped {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_pipe_blocks_neither_reload_nor_shutdown() {
+async fn full_pipe_blocks_neither_reload_nor_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let mut program = Piped::start(directory.path()).await;
     until("dropped lines are counted", PATIENCE, async || {
@@ -76,7 +79,7 @@ async fn a_full_pipe_blocks_neither_reload_nor_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_lines_reach_a_working_pipe() {
+async fn final_log_lines_reach_a_working_pipe() {
     let directory = tempfile::tempdir().unwrap();
     let mut program = Piped::start(directory.path()).await;
     program.push().await;

@@ -72,7 +72,7 @@ async fn burden(to: SocketAddr, number: usize) -> Option<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
+async fn ten_thousand_connections_block_no_client_and_bound_memory() {
     calmly(async || {
         let _turn = TURN.lock().await;
         // This process holds one end of every connection, so raise the descriptor limit.
@@ -81,7 +81,7 @@ async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
         rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
         let cluster = cluster(2).await;
         let (node, other) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
-        until("both are in the cluster", Duration::from_secs(20), || async {
+        until("both nodes are in the cluster", Duration::from_secs(20), || async {
             metric(&node, "cluster_transport_streams").await == 2.0
         })
         .await;
@@ -99,15 +99,15 @@ async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
         }
         assert!(held.len() > CONNECTIONS * 9 / 10, "{} connections were made", held.len());
         // A cluster-wide query uses the streams between the nodes.
-        until("a peer is answered", Duration::from_secs(20), || async {
+        until("a peer's query succeeds", Duration::from_secs(20), || async {
             let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
             status == 200 && !targets.contains("partial answer")
         })
         .await;
         let grown = peak(&node).saturating_sub(before);
-        println!("{CONNECTIONS} connections: {} MiB more, slowest answer {slowest:?}", grown >> 20);
+        println!("{CONNECTIONS} connections: {} MiB more, slowest response {slowest:?}", grown >> 20);
         assert!(grown <= CONNECTIONS_MAY_COST, "grew by {} MiB", grown >> 20);
-        until("those that gave way are closed", Duration::from_secs(20), || async {
+        until("evicted connections are closed", Duration::from_secs(20), || async {
             metric(&node, "collector_server_connections").await <= 4_200.0
         })
         .await;
@@ -122,7 +122,7 @@ async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offences_that_repeat_are_counted_each_and_logged_once_with_the_address() {
+async fn repeated_violations_are_all_counted_and_logged_once() {
     let _turn = TURN.lock().await;
     let cluster = cluster(1).await;
     let node = cluster.node(0).unwrap();
@@ -133,7 +133,7 @@ async fn offences_that_repeat_are_counted_each_and_logged_once_with_the_address(
         let foreign = hello("another", nobody("x"), Intent::Link, false);
         assert_eq!(Stranger::dial(address(&node)).await.shake(&foreign, None).await.unwrap_err().reason, 2);
     }
-    until("each is counted", Duration::from_secs(20), || async {
+    until("every rejection is counted", Duration::from_secs(20), || async {
         metric(&node, "collector_cluster_rejected_peers_total").await == 400.0
     })
     .await;
@@ -143,13 +143,13 @@ async fn offences_that_repeat_are_counted_each_and_logged_once_with_the_address(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_absurd_node_costs_bounded_memory_and_a_line_per_kind() {
+async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
     calmly(async || {
         let _turn = TURN.lock().await;
         let cluster = cluster(3).await;
         let (node, other, rogue) =
             (cluster.node(0).unwrap(), cluster.node(1).unwrap(), cluster.node(2).unwrap());
-        until("all are in the cluster", Duration::from_secs(20), || async {
+        until("all nodes are in the cluster", Duration::from_secs(20), || async {
             metric(&node, "cluster_transport_streams").await == 4.0
         })
         .await;
@@ -186,14 +186,14 @@ async fn an_absurd_node_costs_bounded_memory_and_a_line_per_kind() {
                 );
             }
         }
-        until("all of it was looked at", Duration::from_secs(60), || async {
+        until("all messages were processed", Duration::from_secs(60), || async {
             metric(&node, "cluster_transport_stream_rx_packets_failed_total").await >= 200.0
         })
         .await;
         let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
         assert_eq!(status, 200, "{targets}");
         let grown = peak(&node).saturating_sub(before);
-        println!("an absurd node: {} MiB more", grown >> 20);
+        println!("rogue node: {} MiB more", grown >> 20);
         assert!(grown <= ABSURDITY_MAY_COST, "grew by {} MiB", grown >> 20);
         assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
         let told = lines(&node, "dropped a node's message");

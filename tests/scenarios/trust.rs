@@ -32,7 +32,7 @@ async fn started(folder: &Path, name: &str, peer: Option<&str>, flags: &[String]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_share_the_work_over_tls_and_their_pages_are_there_with_and_without_it() {
+async fn tls_cluster_shares_targets_and_serves_http_and_https() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -53,7 +53,7 @@ async fn three_nodes_share_the_work_over_tls_and_their_pages_are_there_with_and_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plain_node_and_a_cluster_with_tls_refuse_each_other_and_both_say_so() {
+async fn plaintext_and_tls_nodes_reject_each_other() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
     let tls = papers(folder.path(), "tls", &ca, &[&ca]);
@@ -62,7 +62,7 @@ async fn a_plain_node_and_a_cluster_with_tls_refuse_each_other_and_both_say_so()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_a_certificate_of_another_authority_is_refused_and_both_say_so() {
+async fn certificate_from_another_ca_is_rejected_on_both_sides() {
     let ours = Authority::new();
     let theirs = Authority::new();
     let folder = tempfile::tempdir().unwrap();
@@ -72,14 +72,14 @@ async fn a_node_with_a_certificate_of_another_authority_is_refused_and_both_say_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_a_key_besides_both_must_fit() {
+async fn cluster_key_must_match_even_with_tls() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
     let with_key = |name: &str| {
         let file = folder.path().join(name);
         std::fs::write(&file, format!("{name}-0123456789abcdef\n")).unwrap();
         [
-            papers(folder.path(), &format!("papers-{name}"), &ca, &[&ca]),
+            papers(folder.path(), &format!("certs-{name}"), &ca, &[&ca]),
             vec![format!("--cluster.key-file={}", file.display())],
         ]
         .concat()
@@ -88,7 +88,7 @@ async fn with_a_key_besides_both_must_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_certificates_and_a_new_key_are_used_without_a_restart() {
+async fn certificates_and_key_rotate_without_restart() {
     let old = Authority::new();
     let new = Authority::new();
     let folder = tempfile::tempdir().unwrap();
@@ -99,9 +99,9 @@ async fn new_certificates_and_a_new_key_are_used_without_a_restart() {
         vec![format!("--cluster.key-file={}", file.display())]
     };
     let [first_key, second_key] = ["the-first-key-of-all", "the-second-key-of-all"];
-    let flags = [papers(folder, "papers", &old, &[&old]), key("key", first_key)].concat();
+    let flags = [papers(folder, "certs", &old, &[&old]), key("key", first_key)].concat();
     let (first, address) = started(folder, "first", None, &flags).await;
-    new.write(&folder.join("papers"), HERE, &[&new]);
+    new.write(&folder.join("certs"), HERE, &[&new]);
     key("key", &format!("{second_key}\n{first_key}\n"));
     let told = |part: &'static str| {
         let log = std::fs::read_to_string(first.log()).unwrap();
@@ -112,8 +112,8 @@ async fn new_certificates_and_a_new_key_are_used_without_a_restart() {
     let newcomer = [papers(folder, "new", &new, &[&new]), key("new-key", second_key)].concat();
     let (_second, _) = started(folder, "second", Some(&address), &newcomer).await;
     until("two nodes", PATIENCE, || async { nodes(&address).await == 2 }).await;
-    std::fs::write(folder.join("papers/cert.pem"), "rubbish").unwrap();
-    until("rubbish is told", PATIENCE, || async {
+    std::fs::write(folder.join("certs/cert.pem"), "rubbish").unwrap();
+    until("the invalid certificate is reported", PATIENCE, || async {
         counter(&address, "collector_cluster_credentials_stale|kind=\"certificates\"").await == 1.0
     })
     .await;
@@ -122,12 +122,12 @@ async fn new_certificates_and_a_new_key_are_used_without_a_restart() {
     assert_eq!(
         (ready(&address).await.0, nodes(&address).await),
         (200, 2),
-        "the last good ones stay in force"
+        "the last valid certificates stay in effect"
     );
 }
 
 #[tokio::test]
-async fn files_that_no_cluster_would_accept_are_refused_at_the_start() {
+async fn expired_or_missing_certificates_fail_at_startup() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config.alloy");
@@ -151,7 +151,7 @@ async fn files_that_no_cluster_would_accept_are_refused_at_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn thousands_of_half_open_connections_keep_nobody_out() {
+async fn half_open_connections_block_no_client() {
     let ca = Authority::new();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -166,7 +166,7 @@ async fn thousands_of_half_open_connections_keep_nobody_out() {
     while strangers.len() < 5_000
         || counter(&address, "collector_server_connections_crowded_out_total|").await < 900.0
     {
-        assert!(strangers.len() < 15_000, "nobody gives way");
+        assert!(strangers.len() < 15_000, "no connection was evicted");
         for _ in 0..500 {
             let mut stranger = TcpStream::connect(&address).await.unwrap();
             // Send the start of a handshake. The earliest connections may already be closed.

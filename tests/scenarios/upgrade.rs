@@ -19,8 +19,8 @@ for: 65s
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binary: cargo xtask upgrade"]
-async fn a_rolling_upgrade_from_the_released_version_costs_nothing_under_both_policies() {
-    let released = std::env::var("RELEASED").expect("RELEASED names the released binary");
+async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
+    let released = std::env::var("RELEASED").expect("RELEASED must be the path of the released binary");
     let folder = tempfile::tempdir().unwrap();
     let (scenario, key) = (folder.path().join("upgrade.yaml"), folder.path().join("key"));
     std::fs::write(&scenario, SCENARIO).unwrap();

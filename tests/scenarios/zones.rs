@@ -11,7 +11,7 @@ const ZONES: [&str; 2] = ["north", "south"];
 const TARGETS: usize = 16;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_target_comes_to_the_node_of_its_zone() {
+async fn each_target_is_assigned_to_node_in_its_zone() {
     let options = TargetOptions { targets: TARGETS, series: 10, ..TargetOptions::default() };
     let targets = Targets::start(options).await.unwrap();
     let listed = (0..TARGETS).map(|target| {
@@ -31,7 +31,7 @@ async fn each_target_comes_to_the_node_of_its_zone() {
     north.ready(&format!("http://{address}/-/ready"), Duration::from_secs(60)).await.unwrap();
     let _south = start(ZONES[1], Some(&address));
     // Targets that were not measured in time for one placement table move with the next, 30 seconds later.
-    until("all are in their zones", Duration::from_secs(150), || async {
+    until("all targets are in their zones", Duration::from_secs(150), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
         let is_at_home = |target: &&Value| {
@@ -40,7 +40,7 @@ async fn each_target_comes_to_the_node_of_its_zone() {
         answer["data"]["activeTargets"].as_array().into_iter().flatten().filter(is_at_home).count() == TARGETS
     })
     .await;
-    until("that is told", Duration::from_secs(60), || async {
+    until("the explanation includes the zones", Duration::from_secs(60), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/cluster/explain?target=south-1")).await;
         text.contains(r#""zone":"south""#) && text.contains(r#""ownerZone":"south""#)
     })

@@ -72,7 +72,7 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     // Unpack libraries first, so that a package's marker implies that its libraries are present.
     let all: Vec<&str> =
         libraries.filter(|name| !marker(&root, name).exists()).chain(missing.iter().copied()).collect();
-    eprintln!("bringing Debian's packages {}", all.join(", "));
+    eprintln!("downloading Debian packages: {}", all.join(", "));
     // Use a single call, because apt rereads its lists each time.
     run::succeed(apt.command().arg("download").args(&all))?;
     for package in all {
@@ -88,7 +88,7 @@ fn marker(root: &Path, package: &str) -> PathBuf {
 
 fn unpack(package: &Path, root: &Path) -> Result<()> {
     run::succeed(Command::new("dpkg").arg("-x").arg(package).arg(root))
-        .context("dpkg is needed to unpack Debian packages")
+        .context("dpkg is required to extract Debian packages")
 }
 
 /// Runs apt with a private state directory.
@@ -117,7 +117,7 @@ impl Apt {
 
     fn update(&self) -> Result<()> {
         run::succeed(self.command().arg("update"))
-            .context("apt-get is needed to bring the tests' Debian packages")
+            .context("apt-get is required to download the Debian packages for tests")
     }
 
     /// Returns the libraries that an installation would add and that are not installed in any version.
@@ -126,7 +126,10 @@ impl Apt {
         let plan =
             command.args(["--simulate", "--no-install-recommends", "install"]).args(packages).output()?;
         if !plan.status.success() {
-            bail!("apt-get can't tell what {packages:?} need: {}", String::from_utf8_lossy(&plan.stderr));
+            bail!(
+                "apt-get failed to resolve the dependencies of {packages:?}: {}",
+                String::from_utf8_lossy(&plan.stderr)
+            );
         }
         // `Inst libaio1 (0.3.113-4 …)`. A version in brackets before the parenthesis is already installed.
         let library = |line: &str| {
@@ -145,6 +148,6 @@ impl Apt {
                 return Ok(path);
             }
         }
-        bail!("apt-get download {package} left no file in {}", self.folder.display())
+        bail!("apt-get download {package} created no file in {}", self.folder.display())
     }
 }

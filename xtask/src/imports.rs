@@ -35,10 +35,7 @@ pub fn check() -> Result<()> {
         }
         let cyclic = on_cycles(&imports);
         if !cyclic.is_empty() {
-            bail!(
-                "{folder}: these import each other; move what they share below them: {}",
-                cyclic.join(", ")
-            );
+            bail!("{folder}: import cycle; move the shared items to a lower module: {}", cyclic.join(", "));
         }
     }
     Ok(())
@@ -118,13 +115,13 @@ mod checks {
     }
 
     #[test]
-    fn a_cycle_is_found_and_a_re_export_is_none() {
+    fn detects_cycles_and_follows_re_exports() {
         assert!(cyclic("\nuse crate::a::B;").is_empty());
         assert_eq!(cyclic("\nuse crate::{\n    a::c::C,\n};"), ["a::c", "a::d"]);
     }
 
     #[test]
-    fn the_cluster_has_none() {
+    fn cluster_crates_have_no_import_cycles() {
         check().unwrap();
     }
 }

@@ -19,14 +19,14 @@ use anyhow::{Result, bail};
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  test [ARGS]   bring what the tests need (Debian packages, unpacked under target/debian) and run `cargo test --workspace ARGS`
-  debian [PKG]  only bring the packages that tests need, or those named
-  check         the checks that no compiler makes: arrows between crates, import cycles, dependencies, style of files
+  test [ARGS]   download the Debian packages for tests (extracted under target/debian) and run `cargo test --workspace ARGS`
+  debian [PKG]  only download the packages for tests, or the named packages
+  check         check crate layering, import cycles, dependencies and file style
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       build the released version, and upgrade a cluster of it node by node
-  reference     write docs/reference from the components' schemas
-  pictures      start a cluster of three, and write the pictures of its UI in docs/; needs chromium
-  proto         write the Rust types of proto/*.proto
+  reference     generate docs/reference from the component schemas
+  pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
+  proto         generate the Rust types for proto/*.proto
 ";
 
 fn main() -> Result<()> {

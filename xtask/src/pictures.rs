@@ -13,8 +13,9 @@ use crate::run;
 /// Fails if Chromium is missing or the scenario fails.
 pub fn write() -> Result<()> {
     // Without Chromium, the scenario would be skipped and reported as passed.
-    run::output(Command::new("chromium").arg("--version"))
-        .context("pictures need a browser: install Debian's packages chromium and fonts-dejavu-core")?;
+    run::output(Command::new("chromium").arg("--version")).context(
+        "screenshots require a browser: install the Debian packages chromium and fonts-dejavu-core",
+    )?;
     let mut scenario = run::cargo();
     scenario.args(["test", "--test", "scenarios", "--", "browser_cluster"]);
     run::succeed(scenario.env("DOCS_PICTURES", run::root().join("docs")))

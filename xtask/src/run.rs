@@ -40,9 +40,9 @@ pub fn cargo() -> Command {
 /// Fails if the command cannot be started or exits with a non-zero status.
 pub fn succeed(command: &mut Command) -> Result<()> {
     let status =
-        command.status().with_context(|| format!("can't start {}", command.get_program().display()))?;
+        command.status().with_context(|| format!("failed to start {}", command.get_program().display()))?;
     if !status.success() {
-        bail!("{} ended with {status}", shown(command));
+        bail!("{} failed with {status}", shown(command));
     }
     Ok(())
 }
@@ -54,10 +54,10 @@ pub fn succeed(command: &mut Command) -> Result<()> {
 /// Fails if the command cannot be started, exits with a non-zero status or prints invalid UTF-8.
 pub fn output(command: &mut Command) -> Result<String> {
     let output =
-        command.output().with_context(|| format!("can't start {}", command.get_program().display()))?;
+        command.output().with_context(|| format!("failed to start {}", command.get_program().display()))?;
     if !output.status.success() {
         bail!(
-            "{} ended with {}: {}",
+            "{} failed with {}: {}",
             shown(command),
             output.status,
             String::from_utf8_lossy(&output.stderr).trim()

@@ -44,7 +44,7 @@ pub fn check() -> Result<()> {
     if findings.is_empty() {
         return Ok(());
     }
-    bail!("style:\n  {}", findings.join("\n  "))
+    bail!("style violations:\n  {}", findings.join("\n  "))
 }
 
 fn look(name: &Path, source: &str) -> Vec<String> {
@@ -52,15 +52,15 @@ fn look(name: &Path, source: &str) -> Vec<String> {
     let shown = name.display();
     let generated = source.starts_with("// @generated") || source.contains("// @generated");
     if !source.starts_with("//!") && !generated {
-        findings.push(format!("{shown}: opens without a `//!` that says what it is for"));
+        findings.push(format!("{shown}: missing `//!` module comment"));
     }
     let lines = source.lines().count();
     if lines > MAX_LINES && !generated && !LONG.contains(&shown.to_string().as_str()) {
-        findings.push(format!("{shown}: {lines} lines; is it one thing?"));
+        findings.push(format!("{shown}: {lines} lines is too long; split the file"));
     }
     let stem = name.file_stem().unwrap_or_default().to_string_lossy();
     if EMPTY_NAMES.contains(&&*stem) {
-        findings.push(format!("{shown}: `{stem}` says nothing about what is inside"));
+        findings.push(format!("{shown}: the file name `{stem}` is too generic"));
     }
     let long = long_comment(source).filter(|_| !source.starts_with("// @generated"));
     findings.extend(long.map(|line| format!("{shown}: a comment is wider than {MAX_COMMENT}: {line}")));
@@ -85,7 +85,7 @@ fn old_words(name: &str, text: &str) -> Vec<String> {
         text.split(|letter: char| !letter.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
     let is_there = |old: &str| words.contains(old) || words.contains(&format!("{old}s"));
     let found = WORDS.iter().filter(|(old, _)| is_there(old));
-    found.map(|(old, term)| format!("{name}: says {old:?}; the term is {term:?}")).collect()
+    found.map(|(old, term)| format!("{name}: obsolete term {old:?}; use {term:?}")).collect()
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod checks {
     use super::*;
 
     #[test]
-    fn findings_name_the_file() {
+    fn each_style_violation_is_detected() {
         assert!(look(Path::new("a.rs"), "//! Says it.\n").is_empty());
         assert_eq!(look(Path::new("a.rs"), "fn main() {}\n").len(), 1);
         assert_eq!(look(Path::new("util.rs"), "//! x\n").len(), 1);
@@ -103,7 +103,7 @@ mod checks {
     }
 
     #[test]
-    fn the_workspace_keeps_its_style() {
+    fn workspace_passes_style_checks() {
         check().unwrap();
     }
 }

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_are_fixed_for_all_time() {
+    fn owners_are_stable_across_versions() {
         // Computed with an independent xxh3 implementation. All versions and architectures must agree.
         let ring = Ring::new(["a", "b", "c"]);
         let owners: String = (0..32).map(|key| ring.owner(key).unwrap()).collect();
@@ -257,14 +257,14 @@ mod tests {
     }
 
     #[test]
-    fn order_and_duplicates_of_nodes_do_not_matter() {
+    fn node_order_and_duplicates_are_ignored() {
         let (one, other) = (Ring::new(["c", "a", "b", "a"]), Ring::new(["a", "b", "c"]));
         assert_eq!(one.nodes(), other.nodes());
         assert!((0..1_000).all(|key| one.owner(key) == other.owner(key)));
     }
 
     #[test]
-    fn a_ring_made_out_of_another_equals_one_built_anew() {
+    fn derived_ring_equals_rebuilt_ring() {
         let mut ring = Ring::new(names(5));
         let steps: [&[usize]; 6] =
             [&[0, 1, 2, 3, 4, 5], &[0, 2, 3, 5], &[10, 2, 3, 7], &[2], &[], &[1, 3, 12]];
@@ -281,20 +281,20 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_ring_owns_nothing() {
+    fn empty_ring_has_no_owner() {
         let ring = Ring::new(Vec::<Name>::new());
         assert_eq!((ring.owner(1), ring.first_accepted(1, |_| true)), (None, None));
     }
 
     #[test]
-    fn load_is_spread_within_a_fifth_of_the_mean() {
+    fn load_is_within_20_percent_of_mean() {
         for (key, load) in loads(&Ring::new(names(10)), 50_000) {
             assert!((4_000..=6_000).contains(&load), "{key} has {load} of 50000 keys, the mean is 5000");
         }
     }
 
     #[test]
-    fn a_newcomer_takes_its_share_and_nothing_else_moves() {
+    fn adding_a_node_moves_only_its_share() {
         let (before, after) = (Ring::new(names(10)), Ring::new(names(11)));
         let moved: Vec<u64> = (0..20_000).filter(|key| before.owner(*key) != after.owner(*key)).collect();
         assert!(moved.iter().all(|key| after.owner(*key) == Some("collector-10")));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn of_equal_tokens_the_first_name_keeps_its_own() {
+    fn token_collision_keeps_first_node() {
         let clash = |_: &str, index: u32| u64::from(index);
         let tokens = tokens_of(&[Name::from("a"), Name::from("b")], 8, clash);
         assert_eq!(tokens.len(), 8);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn fallbacks_come_after_the_owner_and_spread_over_all_others() {
+    fn fallbacks_follow_owner_and_spread_evenly() {
         let ring = Ring::new(names(5));
         let mut loads = BTreeMap::new();
         for key in 0..5_000 {
@@ -323,14 +323,18 @@ mod tests {
             if owner == 0 {
                 *loads.entry(ring.first_accepted(key, |index| index != owner).unwrap()).or_insert(0) += 1;
             }
-            assert_eq!(ring.first_accepted(key, |index| index == 3), Some(3), "the order reaches everybody");
+            assert_eq!(
+                ring.first_accepted(key, |index| index == 3),
+                Some(3),
+                "the order must include every node"
+            );
             assert_eq!(ring.first_accepted(key, |_| false), None);
         }
         assert!(loads.len() == 4 && loads.values().all(|load| *load > 150), "{loads:?}");
     }
 
     #[test]
-    fn fallbacks_do_not_depend_on_who_else_is_in_the_ring() {
+    fn fallback_order_is_independent_of_other_nodes() {
         let (large, small) = (Ring::new(names(6)), Ring::new(names(5)));
         for key in 0..1_000 {
             let without = |ring: &Ring, excluded: &[usize]| {

@@ -165,28 +165,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn phases_are_fixed_for_all_time() {
+    fn phases_are_stable_across_versions() {
         // Computed with an independent xxh3 implementation. All versions and architectures must agree.
         assert_eq!(phase("prod", 1, 15_000), 11_100);
         assert_eq!(phase("prod", u64::MAX, 60_000), 13_200);
         assert_eq!(phase("", 1, 15_000), 5_600);
-        assert_eq!(phase("prod", 1, 15), 3, "one by one where a hundredth is less than 1 ms");
+        assert_eq!(phase("prod", 1, 15), 3, "the step is 1 ms for intervals below 100 ms");
         assert_eq!(phase("prod", 1, 0), 0, "an interval of 0 counts as 1 ms");
     }
 
     #[test]
-    fn clusters_and_keys_have_phases_of_their_own() {
+    fn phase_depends_on_cluster_and_key() {
         let phases = |cluster: &str| (0..64).map(|key| phase(cluster, key, 60_000)).collect::<Vec<_>>();
         assert_ne!(phases("a"), phases("b"));
         let mut spread = phases("a");
         spread.sort_unstable();
         spread.dedup();
-        assert!(spread.len() > 60, "64 keys fall on {} phases", spread.len());
+        assert!(spread.len() > 60, "64 keys have only {} distinct phases", spread.len());
     }
 
     proptest! {
         #[test]
-        fn a_slot_begins_at_its_instant_and_ends_at_the_next(key: u64, interval in 1..10_000_000_u64, now in 10_000_000..4_000_000_000_000_u64) {
+        fn slot_spans_from_its_instant_to_the_next(key: u64, interval in 1..10_000_000_u64, now in 10_000_000..4_000_000_000_000_u64) {
             let clock = SlotClock::new("prod", key, interval);
             let slot = clock.slot_at(now);
             prop_assert!(clock.instant(slot) <= now && now < clock.instant(slot + 1));
@@ -197,7 +197,7 @@ mod tests {
         }
 
         #[test]
-        fn the_steady_clock_advances_unless_it_jumps_back_to_the_wall_clock(
+        fn steady_clock_advances_unless_it_jumps_back(
             steps in prop::collection::vec((1..5_000_u64, -40_000_000..40_000_000_i64), 1..200)
         ) {
             let (mut mono, mut wall) = (7_u64, 1_700_000_000_000_i64);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_instant_the_next_slot_is_the_first() {
+    fn next_slot_before_first_instant_is_zero() {
         let clock =
             (0..).map(|key| SlotClock::new("prod", key, 60_000)).find(|clock| clock.instant(0) > 0).unwrap();
         assert_eq!(clock.next_after(0), 0);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_back_slows_the_clock_by_a_tenth_and_is_reported() {
+    fn backward_step_is_slewed_and_reported() {
         let (mut clock, mono, wall) = clock();
         let second = Duration::from_secs(1);
         let stepped = wall - 3 * second;
@@ -244,13 +244,13 @@ mod tests {
         assert_eq!(
             (later.now_ms, later.offset_ms),
             (1_699_999_997_000 + 40_000, 0),
-            "made up after thirty seconds"
+            "the offset must be corrected after 30 s"
         );
         assert!(!later.is_off());
     }
 
     #[test]
-    fn a_small_step_forward_is_slewed_and_a_large_one_jumped() {
+    fn small_forward_step_is_slewed_and_large_one_jumps() {
         let second = Duration::from_secs(1);
         let (mut slewed, mono, wall) = clock();
         let reading = slewed.read(mono + second, wall + 6 * second);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn many_short_readings_slew_as_much_as_one_long_one() {
+    fn slew_is_independent_of_read_frequency() {
         let (mut clock, mono, wall) = clock();
         let stepped = wall + Duration::from_secs(2);
         let mut last = 0;
@@ -269,11 +269,11 @@ mod tests {
             let elapsed = Duration::from_micros(micros);
             last = clock.read(mono + elapsed, stepped + elapsed).offset_ms;
         }
-        assert_eq!(last, 1_000, "a tenth of ten seconds was made up");
+        assert_eq!(last, 1_000, "10 s of slewing must correct 1 s");
     }
 
     #[test]
-    fn a_monotonic_reading_that_goes_back_counts_as_no_time() {
+    fn backward_monotonic_reading_is_ignored() {
         let (mut clock, mono, wall) = clock();
         assert_eq!(clock.read(mono - Duration::from_secs(9), wall).now_ms, 1_700_000_000_000);
         assert_eq!(
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_step_back_is_jumped_and_a_moderate_one_slewed() {
+    fn large_backward_step_jumps_and_moderate_one_is_slewed() {
         let second = Duration::from_secs(1);
         let (mut jumped, mono, wall) = clock();
         jumped.read(mono, wall + 3_600 * second);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_following_slot_is_an_earlier_one_only_after_a_jump_back() {
+    fn following_slot_goes_back_only_after_clock_jump() {
         let slots = SlotClock::new("prod", 1, 15_000);
         assert_eq!(slots.following(1_000, slots.instant(1_000) - 5), 1_001);
         assert_eq!(slots.following(1_000, slots.instant(1_003)), 1_004);

@@ -46,7 +46,7 @@ fn handed_over(receiver: &mut mpsc::UnboundedReceiver<Option<Bytes>>) -> Option<
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slot_begins_once_in_order_and_not_before_the_first() {
+async fn slots_begin_once_in_order_from_first_slot() {
     let lease = lease(10);
     assert!(!lease.begin(9));
     assert!(lease.begin(10));
@@ -54,39 +54,42 @@ async fn a_slot_begins_once_in_order_and_not_before_the_first() {
     assert!(lease.begin(12), "slots may be skipped");
     assert!(!lease.begin(11));
     assert_eq!(lease.close(), Some(12));
-    assert!(!lease.begin(13), "no slot begins after the close that reported the last one");
+    assert!(!lease.begin(13), "no slot may begin after the lease is closed");
     assert!(!lease.is_held());
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_scrapes_that_share_a_key_begin_its_slot_one_by_one_as_long_as_it_is_held() {
+async fn shared_slot_can_begin_repeatedly_while_held() {
     let lease = lease(10);
     assert!(!lease.begin_shared(9));
     assert!(lease.begin_shared(10) && lease.begin_shared(10), "one slot, two scrapes");
     assert!(lease.begin_shared(11));
-    assert!(!lease.begin_shared(10), "the key is further on");
+    assert!(!lease.begin_shared(10), "a later slot has already started");
     assert_eq!(lease.close(), Some(11));
-    assert!(!lease.begin_shared(11), "nor that of the last slot: the next owner may have it");
+    assert!(
+        !lease.begin_shared(11),
+        "the last slot must not restart after close, because the next owner may hold the key"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_slot_begins_behind_the_fence() {
+async fn no_slot_begins_after_node_lease_expires() {
     let clock = clock();
     let refused = IntCounter::new("refused", "refused").unwrap();
     let fence = NodeLease::new(clock, refused.clone());
     let lease = Lease::new(fence.clone(), 0, 1_000);
-    assert!(!lease.begin(1), "the fence is shut until the node moves it");
+    assert!(!lease.begin(1), "the node lease is expired until it is extended");
     fence.move_to(3_000);
     assert!(lease.begin(1));
     tokio::time::advance(Duration::from_millis(3_000)).await;
-    assert!(!lease.begin(2), "this node was late: nobody else has to tell it");
+    assert!(!lease.begin(2), "the lease must detect the stall without outside input");
     assert_eq!(refused.get(), 2);
     fence.move_to(6_000);
     assert!(lease.begin(2));
 }
 
 #[test]
-fn begin_and_close_agree_on_the_last_slot_between_threads() {
+fn concurrent_begin_and_close_agree_on_last_slot() {
     for _ in 0..200 {
         let lease = lease(0);
         let loop_side = lease.clone();
@@ -99,7 +102,7 @@ fn begin_and_close_agree_on_the_last_slot_between_threads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_of_a_key_that_cancel_out_are_never_seen_and_its_state_goes_back() {
+async fn canceling_events_are_dropped_and_state_is_handed_over() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, free(), Some(b"state")));
     let (stop, mut commands) = handing_over(1);
@@ -112,7 +115,7 @@ async fn events_of_a_key_that_cancel_out_are_never_seen_and_its_state_goes_back(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_comes_before_the_start_that_follows_it() {
+async fn stop_is_delivered_before_later_start() {
     let inbox = Inbox::default();
     let (stop, _commands) = handing_over(1);
     inbox.stop(stop);
@@ -122,7 +125,7 @@ async fn a_stop_comes_before_the_start_that_follows_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_schedule_of_an_unseen_start_keeps_its_reason_and_state() {
+async fn reschedule_keeps_reason_and_state_of_undelivered_start() {
     let inbox = Inbox::default();
     let from = StartReason::Handover { from: "b".into() };
     inbox.start(start_event(1, from.clone(), Some(b"state")));
@@ -136,26 +139,26 @@ async fn a_changed_schedule_of_an_unseen_start_keeps_its_reason_and_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_after_an_unseen_change_of_schedule_is_seen() {
+async fn stop_after_undelivered_reschedule_is_delivered() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, StartReason::Rescheduled, None));
     let (stop, mut commands) = handing_over(1);
     inbox.stop(stop);
-    let Some(ClaimEvent::Stop(stop)) = inbox.next().await else { panic!("no stop") };
+    let Some(ClaimEvent::Stop(stop)) = inbox.next().await else { panic!("expected a stop event") };
     assert!(handed_over(&mut commands).is_none(), "the next owner waits for the component");
     stop.handover.unwrap().with_state(Bytes::from_static(b"now"));
     assert_eq!(handed_over(&mut commands), Some(Some(Bytes::from_static(b"now"))));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handover_that_is_dropped_hands_over_the_key_alone() {
+async fn dropped_handover_sends_no_state() {
     let (stop, mut commands) = handing_over(1);
     drop(stop);
     assert_eq!(handed_over(&mut commands), Some(None));
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_that_nobody_takes_are_bounded_by_the_number_of_keys() {
+async fn unread_events_are_bounded_by_key_count() {
     let inbox = Inbox::default();
     for _ in 0..1_000 {
         for key in 0..3 {
@@ -170,12 +173,14 @@ async fn events_that_nobody_takes_are_bounded_by_the_number_of_keys() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn standalone_claims_hold_every_key_from_its_next_slot_on() {
+async fn standalone_claims_start_every_key_at_next_slot() {
     let mut claims = Claims::standalone_with("blue", clock());
     claims.set_keys(vec![spec(1), spec(2), spec(1)]);
     let now = claims.clock().now().wall_ms;
     for expected in [1, 2] {
-        let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start") };
+        let Some(ClaimEvent::Start(start)) = claims.next_event().await else {
+            panic!("expected a start event")
+        };
         let slots = claims.slots(spec(expected));
         assert_eq!((start.key, start.first_slot), (expected, slots.next_after(now)));
         assert!(start.lease.begin(start.first_slot));
@@ -183,28 +188,30 @@ async fn standalone_claims_hold_every_key_from_its_next_slot_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn standalone_claims_stop_what_is_no_longer_there_and_reschedule_what_changed() {
+async fn standalone_claims_stop_removed_and_reschedule_changed_keys() {
     let mut claims = Claims::standalone_with("blue", clock());
     claims.set_keys(vec![spec(1), spec(2)]);
     let mut leases = Vec::new();
     for _ in 0..2 {
-        let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start") };
+        let Some(ClaimEvent::Start(start)) = claims.next_event().await else {
+            panic!("expected a start event")
+        };
         leases.push(start.lease);
     }
     claims.set_keys(vec![KeySpec { key: 2, interval_ms: 5_000 }]);
     assert!(leases.iter().all(|lease| !lease.is_held()), "both old leases are closed");
-    let Some(ClaimEvent::Stop(stop)) = claims.next_event().await else { panic!("no stop") };
+    let Some(ClaimEvent::Stop(stop)) = claims.next_event().await else { panic!("expected a stop event") };
     assert_eq!((stop.key, stop.reason), (1, Stopping::Undiscovered));
-    let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start") };
+    let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("expected a start event") };
     assert_eq!((start.key, start.reason), (2, StartReason::Rescheduled));
     claims.set_keys(vec![KeySpec { key: 2, interval_ms: 5_000 }]);
-    assert!(start.lease.is_held(), "the same keys again change nothing");
+    assert!(start.lease.is_held(), "setting the same keys must not close the lease");
     drop(claims);
-    assert!(!start.lease.is_held(), "without its claims a component begins nothing");
+    assert!(!start.lease.is_held(), "dropping the claims must close the lease");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_follows_a_clock_that_jumps_back() {
+async fn lease_follows_backward_clock_jump() {
     let clock = Clock::virtual_from(Duration::from_secs(1_700_003_600));
     let lease = Lease::new(NodeLease::open(clock.clone()), 1_700_003_600, 1_000);
     assert!(lease.begin(1_700_003_600));

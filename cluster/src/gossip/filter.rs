@@ -136,7 +136,7 @@ impl Filter {
             return Verdict::Take;
         }
         if note(&self.told, from) {
-            tracing::warn!(address = %from, "gossip about more nodes than there is room for is dropped");
+            tracing::warn!(address = %from, "dropping gossip that exceeds the node limit");
         }
         Verdict::Drop
     }
@@ -145,7 +145,7 @@ impl Filter {
         self.watched.overrun.store(true, Ordering::Relaxed);
         if let Some(culprit) = culprit {
             note(&self.muted, culprit);
-            tracing::warn!(address = %culprit, "gossip grew beyond its bound: its sender is not heard for {} s", MUTED.as_secs());
+            tracing::warn!(address = %culprit, mute_seconds = MUTED.as_secs(), "gossip state is too large; muting the sender");
         }
     }
 }

@@ -136,7 +136,7 @@ impl Instance {
     /// Exchanges a round with the node at `addr` as soon as possible.
     pub(super) fn talk_to(&self, addr: SocketAddr) {
         if let Err(error) = self.handle.gossip(addr) {
-            tracing::debug!(%error, %addr, "the gossip loop takes no commands");
+            tracing::debug!(%error, %addr, "failed to send a command to the gossip loop");
         }
     }
 
@@ -221,7 +221,7 @@ impl Socket for Wire {
                 _ => {
                     self.metrics.gossip_event("unknown_message");
                     self.metrics.unread(Kind::Gossip).inc();
-                    tracing::debug!(%from, "a message of gossip makes no sense");
+                    tracing::debug!(%from, "failed to decode a gossip message");
                 }
             }
         }

@@ -73,7 +73,7 @@ impl Task {
     async fn keep(&mut self, record: Record, wanted: bool) {
         let ended = self.running.as_ref().is_some_and(Instance::has_ended);
         if ended {
-            tracing::error!("the gossip loop ended on a message that it could not take; it is started again");
+            tracing::error!("the gossip loop stopped on a message that it could not process; restarting it");
         }
         let new_generation = self.published.as_ref().is_some_and(|old| old.identity != record.identity);
         if let Some(running) = self.running.take_if(|_| ended || new_generation || !wanted) {
@@ -84,7 +84,7 @@ impl Task {
             match self.setup.start(&record.identity, self.counts).await {
                 Ok(running) => self.running = Some(running),
                 Err(error) => {
-                    tracing::error!(%error, "gossip could not be started; nodes are told by their streams alone")
+                    tracing::error!(%error, "failed to start gossip; membership updates use only direct streams")
                 }
             }
         }

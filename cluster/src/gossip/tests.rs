@@ -99,7 +99,7 @@ impl Node {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        timeout(PATIENCE, waiting).await.expect("the record arrives");
+        timeout(PATIENCE, waiting).await.expect("timed out waiting for the record");
     }
 }
 
@@ -111,7 +111,7 @@ fn pair() -> (Node, Node) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_arrive_whole_and_changes_follow() {
+async fn records_and_updates_propagate() {
     let (a, b) = pair();
     a.until_it_sees(&b).await;
     b.until_it_sees(&a).await;
@@ -122,22 +122,22 @@ async fn records_arrive_whole_and_changes_follow() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_rest_peers_go_on_believing_it() {
+async fn peers_accept_updates_after_gossip_is_reenabled() {
     let (a, b) = pair();
     sleep(3 * PATIENCE).await;
     a.wanted.send_replace(false);
     sleep(PATIENCE).await;
     assert!(!b.sees(&a));
-    assert_eq!(a.inbox.capacity(), INBOX, "what comes meanwhile is dropped");
+    assert_eq!(a.inbox.capacity(), INBOX, "messages must be discarded while gossip is disabled");
     a.record.send_modify(|record| record.config_hash = "new".into());
     a.wanted.send_replace(true);
     b.until_it_sees(&a).await;
     sleep(PATIENCE).await;
-    assert!(b.sees(&a), "its heartbeats count");
+    assert!(b.sees(&a), "heartbeats must be accepted again");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_makes_no_sense_ends_nothing() {
+async fn invalid_messages_do_not_stop_the_loop() {
     let (a, b) = pair();
     sleep(Duration::from_millis(1)).await;
     for garbage in [&b"garbage"[..], &[0x53, 0xb0, 0, 0, 0, 0, 0xff, 0xff]] {
@@ -164,7 +164,7 @@ fn digest(names: impl Iterator<Item = String>) -> Bytes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_invents_nodes_without_end_fills_nothing_and_stops_nothing() {
+async fn flood_of_fake_nodes_is_bounded() {
     let (a, b) = pair();
     b.until_it_sees(&a).await;
     for round in 0..50 {
@@ -173,7 +173,7 @@ async fn a_peer_that_invents_nodes_without_end_fills_nothing_and_stops_nothing()
     a.record.send_modify(|record| record.load += 1);
     b.until_it_sees(&a).await;
     let known = b.seen.borrow();
-    assert!(known.len() >= 500, "gossip is taken while there is room");
+    assert!(known.len() >= 500, "gossip must be accepted up to the capacity");
     assert!(has_room(digest_bytes(known.iter().map(|seen| &*seen.identity.name)), ""));
 }
 
@@ -212,19 +212,19 @@ fn delta(of: &Identity, first: u64) -> Bytes {
 }
 
 #[tokio::test(start_paused = true)]
-async fn values_that_pile_up_end_with_the_loop_and_their_sender_is_not_heard() {
+async fn oversized_values_restart_loop_and_mute_sender() {
     let (a, b) = pair();
     b.until_it_sees(&a).await;
     for round in 0..100 {
         a.say(&b, delta(&a.identity(), 8 + 10 * round)).await;
     }
     sleep(PATIENCE).await;
-    assert!(b.seen.borrow().is_empty(), "nothing of it is kept, or taken any more");
-    assert!(a.sees(&b), "another loop runs");
+    assert!(b.seen.borrow().is_empty(), "the values must be discarded and the sender muted");
+    assert!(a.sees(&b), "a new loop must be running");
 }
 
 #[test]
-fn the_digest_takes_some_hundred_names_of_usual_length_and_then_no_more() {
+fn digest_capacity_depends_on_name_length() {
     let names: Vec<_> = (0..500).map(|index| format!("collector-{index:03}.collector-cluster")).collect();
     assert!(has_room(digest_bytes(names.iter().map(String::as_str)), "collector-500.collector-cluster"));
     let long: Vec<_> = (0..300).map(|index| format!("{index:0>128}")).collect();

@@ -27,8 +27,10 @@ const REFUSALS_TOLD: Duration = Duration::from_secs(20);
 /// The silence after which the failure detector is trusted: the tolerated 5 s stall plus a gossip round.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(6);
 
-const _: () =
-    assert!(SILENCE_MIN.as_millis() >= crate::quorum::SILENCE_MS as u128, "leases end before a loss counts");
+const _: () = assert!(
+    SILENCE_MIN.as_millis() >= crate::quorum::SILENCE_MS as u128,
+    "leases must end before a node is considered lost"
+);
 
 /// The silence after which a node is lost without confirmation. The guarantee is 10 s.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(9);
@@ -446,13 +448,15 @@ impl Members {
         let fresh = |at: &Instant| now.duration_since(*at) <= WITNESS_WINDOW;
         if !entry.linked && entry.refused.as_ref().is_some_and(fresh) {
             if entry.reported.as_ref().is_some_and(fresh) {
-                return Some("two nodes saw its stream break and its address refuse connections");
+                return Some(
+                    "its stream broke and its address refuses connections, confirmed by a second node",
+                );
             }
             if !self.has_witness(name, now) {
                 return Some("its stream broke and its address refuses connections");
             }
         }
-        entry.is_silent(now).then_some("nothing was heard of it")
+        entry.is_silent(now).then_some("no heartbeat was received")
     }
 
     /// Returns whether another node could confirm the loss of `name`: one that is alive and not refusing

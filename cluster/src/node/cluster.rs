@@ -61,7 +61,7 @@ pub enum StartError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The registry has metrics of another cluster.
-    #[error("the cluster's metrics can't be registered: {0}")]
+    #[error("failed to register the cluster metrics: {0}")]
     Metrics(#[from] prometheus::Error),
 }
 
@@ -369,7 +369,7 @@ impl Cluster {
         self.command(Input::Leave(LeaveInput::Farewell { gone }));
         // The node bounds the farewell itself, so this timeout only expires if the node is unresponsive.
         if timeout(leave::FAREWELL + Duration::from_secs(2), is_gone).await.is_err() {
-            tracing::warn!("the cluster node did not say goodbye in time");
+            tracing::warn!("timed out announcing this node's departure to its peers");
         }
         self.shutdown();
     }
@@ -391,7 +391,7 @@ impl Cluster {
 
     fn command(&self, command: Input) {
         if !self.shared.node.commands.send(command) {
-            tracing::debug!("the cluster node has stopped and takes no commands");
+            tracing::debug!("ignoring a command because the cluster node has stopped");
         }
     }
 }

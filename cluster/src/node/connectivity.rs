@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_of_a_majority_confirm_the_network() {
+    fn heartbeats_from_majority_confirm_connectivity() {
         assert_eq!(Fixture::new(&[]).after(1, &[]), Connectivity::Confirmed);
         let mut node = Fixture::new(&["a", "b", "c", "d"]);
         assert_eq!(node.after(1, &["a"]), Connectivity::Unconfirmed);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_heals_invalidates_only_earlier_failures() {
+    fn healed_partition_invalidates_only_earlier_failures() {
         let mut node = Fixture::new(&["a", "b"]);
         assert_eq!(node.after(25, &[]), Connectivity::Isolated);
         assert_eq!(node.after(1, &["a", "b"]), Connectivity::Rejoined);
@@ -133,14 +133,14 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_stay_silent_are_presumed_dead() {
+    fn silent_peers_are_eventually_presumed_dead() {
         let mut node = Fixture::new(&["a"]);
         assert_eq!(node.after(PARTITION_WINDOW.as_secs(), &[]), Connectivity::Isolated);
         assert_eq!(node.after(10, &[]), Connectivity::Confirmed);
     }
 
     #[test]
-    fn a_peer_that_refuses_connections_does_not_count() {
+    fn peer_that_refuses_connections_is_not_counted() {
         let mut node = Fixture::new(&["a"]);
         node.members.unlinked(&Record::named("a").identity, true, node.now);
         assert_eq!(node.after(1, &[]), Connectivity::Confirmed);

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_is_listed_while_it_is_incomplete_and_alive() {
+    fn status_is_listed_until_complete_or_dropped() {
         let statuses = DiscoveryStatuses::default();
         let status = statuses.register("a");
         assert_eq!(statuses.incomplete()[0].cause, "no result yet");

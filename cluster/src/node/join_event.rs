@@ -71,9 +71,9 @@ impl JoinEvent {
                 Some(format!("{peer} failed at step {}: {cause}; {remedy}", step.as_str()))
             }
             Self::BelowSize { participants, wanted } => {
-                Some(format!("the cluster has {participants} of {wanted} nodes that it waits for"))
+                Some(format!("the cluster has {participants} of the required {wanted} nodes"))
             }
-            Self::Superseded { cause } => Some(format!("it lost its place in the cluster: {cause}")),
+            Self::Superseded { cause } => Some(format!("this node lost its name in the cluster: {cause}")),
             _ => None,
         }
     }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_trouble_until_there_is_progress() {
+    fn failure_is_a_problem_until_progress() {
         let failed = JoinEvent::Failed {
             peer: "a:1".into(),
             step: Step::Name,
@@ -99,7 +99,10 @@ mod tests {
         assert_eq!(failed.trouble().as_deref(), Some("a:1 failed at step name: another name; rename"));
         assert!(!failed.is_progress());
         let resolved = JoinEvent::Resolved { address: "a:1".into(), addrs: Vec::new() };
-        assert!(resolved.trouble().is_none() && !resolved.is_progress(), "the trouble stays");
+        assert!(
+            resolved.trouble().is_none() && !resolved.is_progress(),
+            "a resolved address must not clear the problem"
+        );
         assert!(JoinEvent::Admitting.is_progress());
     }
 }

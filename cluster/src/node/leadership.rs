@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_alone_does_the_work() {
+    async fn standalone_node_becomes_leader() {
         let mut leadership = Leadership::new(None, "mimir.rules.kubernetes.x");
         assert!(!leadership.is_mine());
         leadership.changed().await;

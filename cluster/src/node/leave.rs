@@ -31,7 +31,7 @@ impl Leave {
 
     pub(super) fn receive(&mut self, cx: &Context, input: LeaveInput, held: usize) {
         if !self.has_begun() {
-            tracing::info!(targets = held, "this node hands its targets over and leaves the cluster");
+            tracing::info!(targets = held, "handing over targets before leaving the cluster");
         }
         match input {
             LeaveInput::Drain { deadline, done } => {
@@ -67,7 +67,8 @@ impl Leave {
         }
         if needed {
             tracing::warn!(
-                "the deadline passed before the others agreed to do without this node: it counts as crashed"
+                "the deadline passed before this node was removed from the voters; peers will treat it as \
+                 crashed"
             );
         }
         self.farewell = Some(cx.now + FAREWELL);
@@ -82,11 +83,7 @@ impl Leave {
     }
 
     pub(super) fn end(self) {
-        tracing::info!(
-            drained = self.drained,
-            targets_left = self.keys_left,
-            "this node has left the cluster"
-        );
+        tracing::info!(drained = self.drained, targets_left = self.keys_left, "left the cluster");
         if let Some(gone) = self.released {
             // The caller may have dropped its receiver.
             let _gone = gone.send(());
@@ -127,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_goodbye_waits_for_the_handover_the_voters_and_the_product() {
+    fn departure_waits_for_handover_voters_and_application() {
         let (mut cx, mut leave, mut report) = draining();
         leave.poll(&mut cx, 5, |_| false);
         leave.drained();
@@ -141,11 +138,11 @@ mod tests {
         assert!(cx.me().left && matches!(cx.actions()[..], [Action::Broadcast(_), Action::Finish]));
         assert!(leave.is_over(&cx, 0) && !leave.is_over(&cx, 1));
         cx.now += FAREWELL;
-        assert!(leave.is_over(&cx, 1), "a stream that does not end holds nobody");
+        assert!(leave.is_over(&cx, 1), "an open stream must not block the exit");
     }
 
     #[test]
-    fn at_the_deadline_it_says_what_is_left() {
+    fn deadline_reports_remaining_keys() {
         let (mut cx, mut leave, mut report) = draining();
         cx.pass(10_000);
         leave.poll(&mut cx, 3, |_| true);

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_node_is_listed_for_an_hour_unless_it_is_back_or_has_left() {
+    fn lost_node_is_listed_for_an_hour_or_until_it_returns() {
         let lost = LostNodes::default();
         let start = Instant::now();
         for name in ["a", "b", "c", "d"] {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_are_remembered() {
+    fn only_latest_lost_nodes_are_kept() {
         let lost = LostNodes::default();
         let start = Instant::now();
         for index in 0..2 * MAX_LOST {

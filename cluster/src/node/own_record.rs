@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_change_is_published_once_and_is_newer_than_all_that_was_seen() {
+    fn each_change_is_published_once_with_higher_counter() {
         let mut own = OwnRecord::new(Record::named("a"));
         assert!(own.unpublished().is_some() && own.unpublished().is_none());
         assert!(!own.change(|record| record.load = 0) && own.unpublished().is_none());
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_cannot_make_the_counter_overflow() {
+    fn peer_cannot_overflow_the_counter() {
         let mut own = OwnRecord::new(Record::named("a"));
         for load in 1..3 {
             let before = own.get().clone();

@@ -122,7 +122,8 @@ impl QuorumGuard {
             cx.metrics.policy_mixed.set(i64::from(mixed));
             match mixed {
                 true => tracing::warn!(
-                    "nodes have different partition policies: the cluster follows `both` until all have --cluster.partition-policy=majority"
+                    "nodes have different partition policies; the cluster uses `both` until all nodes \
+                     have --cluster.partition-policy=majority"
                 ),
                 false => tracing::info!("all nodes have the partition policy `majority`"),
             }
@@ -171,7 +172,7 @@ impl QuorumGuard {
         }
         let nodes: Nodes =
             others.into_iter().filter(|record| takes_part(record)).chain([me]).map(process).collect();
-        tracing::info!(electors = nodes.len(), "an electorate is founded");
+        tracing::info!(electors = nodes.len(), "created the initial set of voters");
         self.quorum.found(cx.clock.wall_ms, nodes);
     }
 
@@ -321,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_works_only_while_a_majority_hears_it() {
+    fn node_works_only_with_quorum() {
         let (mut a, mut b) = (voter("a", "b"), voter("b", "a"));
         assert!(!a.1.may_work());
         for _ in 0..30 {
@@ -339,14 +340,14 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_between_two_ticks_is_only_a_suspicion() {
+    fn loss_between_ticks_makes_node_a_suspect() {
         let (mut cx, guard) = voter("a", "b");
         cx.members.unlinked(&Record::named("b").identity, true, cx.now);
         assert_eq!((cx.members.lost().count(), guard.suspects(&cx).count()), (1, 1));
     }
 
     #[test]
-    fn one_node_of_another_policy_suspends_it() {
+    fn node_with_other_policy_suspends_enforcement() {
         let (mut cx, mut guard) = voter("a", "b");
         cx.members.met(Record::named("c"), cx.now);
         guard.tick(&mut cx);

@@ -26,8 +26,8 @@ use crate::{
 const JOIN_EVENTS: usize = 256;
 
 /// The problem reported while the node has no quorum.
-const NO_QUORUM: &str =
-    "it hears no majority of the cluster and scrapes nothing (--cluster.partition-policy=majority)";
+const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is not scraping \
+     (--cluster.partition-policy=majority)";
 
 /// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_after_a_quiet_time_shows_at_once_and_a_burst_as_one() {
+    fn first_change_is_published_immediately_and_bursts_coalesce() {
         let cx = &mut Context::among(&["a"]);
         let (publisher, join) = (&mut ViewPublisher::new(cx), &Join::new(cx));
         assert_eq!(views(publisher, cx, join), [2]);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fence_brings_a_view_though_all_is_as_before_by_then() {
+    fn fence_publishes_view_even_if_members_are_unchanged() {
         let cx = &mut Context::among(&[]);
         let (publisher, join) = (&mut ViewPublisher::new(cx), &mut Join::new(cx));
         join.poll(cx, false, &|_| false);

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LookupError {
     /// The name or record does not exist.
-    #[error("the name has no such records")]
+    #[error("no records found")]
     Absent,
     /// There was no response, or an inconclusive one.
     #[error("{0}")]

@@ -71,7 +71,7 @@ async fn resolve(address: &str) -> Result<Vec<String>, ResolveError> {
 }
 
 #[tokio::test]
-async fn an_ip_needs_no_lookup_and_takes_the_own_port_if_it_has_none() {
+async fn ip_needs_no_lookup_and_defaults_to_own_port() {
     assert_eq!(resolve("10.9.9.9").await.unwrap(), ["10.9.9.9:12345"]);
     assert_eq!(resolve("10.9.9.9:80").await.unwrap(), ["10.9.9.9:80"]);
     assert_eq!(resolve("fd00::7").await.unwrap(), ["[fd00::7]:12345"]);
@@ -80,14 +80,14 @@ async fn an_ip_needs_no_lookup_and_takes_the_own_port_if_it_has_none() {
 }
 
 #[tokio::test]
-async fn a_name_gives_each_of_its_addresses_once_in_order() {
+async fn addresses_are_sorted_and_deduplicated() {
     assert_eq!(resolve("peers").await.unwrap(), ["10.0.0.1:12345", "10.0.0.2:12345"]);
     assert_eq!(resolve("dns+peers:99").await.unwrap(), ["10.0.0.1:99", "10.0.0.2:99"]);
     assert_eq!(resolve("six:99").await.unwrap(), ["[fd00::1]:99"]);
 }
 
 #[tokio::test]
-async fn address_records_come_before_srv_unless_a_prefix_says_otherwise() {
+async fn address_records_take_precedence_unless_prefix_selects_srv() {
     assert_eq!(resolve("both").await.unwrap(), ["10.1.0.1:12345"]);
     assert_eq!(resolve("dnssrv+both").await.unwrap(), ["10.0.0.3:12345"]);
     assert_eq!(resolve("dnssrvnoa+both:7").await.unwrap(), ["10.0.0.3:7"]);
@@ -95,7 +95,7 @@ async fn address_records_come_before_srv_unless_a_prefix_says_otherwise() {
 }
 
 #[tokio::test]
-async fn a_name_that_is_not_there_differs_from_name_servers_that_do_not_answer() {
+async fn missing_records_differ_from_lookup_failure() {
     let absent = resolve("nobody").await.unwrap_err();
     assert!(absent.absent, "{absent}");
     assert!(absent.cause.contains("A/AAAA lookup of nobody") && absent.cause.contains("SRV"), "{absent}");
@@ -107,14 +107,14 @@ async fn a_name_that_is_not_there_differs_from_name_servers_that_do_not_answer()
 }
 
 #[tokio::test(start_paused = true)]
-async fn name_servers_that_say_nothing_are_not_waited_for_longer_than_the_timeout() {
+async fn unresponsive_dns_times_out() {
     let address = "peers".parse().unwrap();
     let error = Resolver::new(Arc::new(Silent), 1).resolve(&address).await.unwrap_err();
     assert!(!error.absent && error.cause.contains("5 s"), "{error}");
 }
 
 #[test]
-fn an_address_that_cannot_be_meant_is_refused_with_its_text() {
+fn invalid_address_error_quotes_the_address() {
     for text in [
         "",
         "dns+",
@@ -133,7 +133,7 @@ fn an_address_that_cannot_be_meant_is_refused_with_its_text() {
 }
 
 #[tokio::test]
-async fn current_endpoints_replace_a_stale_dns_response() {
+async fn current_endpoints_replace_stale_dns_response() {
     #[derive(Debug)]
     struct Endpoints(Vec<IpAddr>);
 

@@ -111,19 +111,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_fastest_answer_of_the_last_ones_counts() {
+    async fn recent_sample_with_shortest_round_trip_is_used() {
         let (ours, theirs) = (skews(0), skews(3_000));
         exchange(&ours, &theirs, 10, 10).await;
         assert_eq!(ours.of("b"), Some(Skew { ahead_ms: 3_000, within_ms: 10 }));
         exchange(&ours, &theirs, 900, 0).await;
-        assert_eq!(ours.of("b"), Some(Skew { ahead_ms: 3_000, within_ms: 10 }), "a slow answer says less");
+        assert_eq!(
+            ours.of("b"),
+            Some(Skew { ahead_ms: 3_000, within_ms: 10 }),
+            "a slower round trip is less accurate"
+        );
         for _ in 0..KEPT {
             exchange(&ours, &theirs, 400, 0).await;
         }
         assert_eq!(
             ours.of("b"),
             Some(Skew { ahead_ms: 3_200, within_ms: 200 }),
-            "what is old counts no more"
+            "old samples must be discarded"
         );
         assert_eq!(ours.of("b").map(Skew::at_least_ms), Some(3_000));
         ours.retain(|peer| peer != "b");
@@ -131,19 +135,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_clock_that_is_behind_shows_as_such() {
+    async fn clock_that_is_behind_has_negative_skew() {
         let (ours, theirs) = (skews(5_000), skews(0));
         exchange(&ours, &theirs, 1, 1).await;
         assert_eq!(ours.of("b"), Some(Skew { ahead_ms: -5_000, within_ms: 1 }));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_makes_no_sense_measures_nothing_and_nothing_overflows() {
+    async fn invalid_pongs_are_ignored_without_overflow() {
         let ours = skews(0);
         assert_eq!(ours.pong(b""), Bytes::new(), "an older peer sends an empty ping");
         ours.answered(&peer(), Bytes::new());
         ours.answered(&peer(), Bytes::from_static(&[0xff; 16]));
-        assert_eq!(ours.of("b"), None, "sent in the future");
+        assert_eq!(ours.of("b"), None, "a send time in the future must be ignored");
         ours.answered(&peer(), Bytes::from([[0; 8], [0xff; 8]].concat()));
         assert_eq!(ours.of("b").map(|skew| skew.ahead_ms), Some(i64::MAX));
     }

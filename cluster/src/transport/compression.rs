@@ -50,7 +50,7 @@ impl Context {
         let compressed = worth_it.then(|| pack(&self.last, message)).and_then(|compressed| {
             compressed
                 .inspect_err(
-                    |error| tracing::debug!(%error, "a message could not be compressed and is sent as it is"),
+                    |error| tracing::debug!(%error, "failed to compress a message; sending it uncompressed"),
                 )
                 .ok()
         });
@@ -96,7 +96,11 @@ fn unpack(context: &[u8], compressed: &[u8], length: usize) -> io::Result<Vec<u8
     decompressor.ref_prefix(context).map_err(named)?;
     // zstd writes at most the capacity of the vector.
     decompressor.decompress(&mut message, compressed).map_err(named)?;
-    if message.len() == length { Ok(message) } else { Err(io::Error::other("another length than declared")) }
+    if message.len() == length {
+        Ok(message)
+    } else {
+        Err(io::Error::other("the length differs from the declared length"))
+    }
 }
 
 fn named(code: usize) -> io::Error {
@@ -123,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_that_resembles_the_last_one_takes_a_tenth_and_comes_out_as_it_was() {
+    fn similar_digest_compresses_tenfold_and_round_trips() {
         let (mut sender, mut receiver) = (Context::default(), Context::default());
         for round in 0..4 {
             let message = digest(150, 100 + 7 * round);
@@ -139,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn short_messages_pass_as_they_are_and_do_not_wipe_out_the_long_ones() {
+    fn short_message_is_uncompressed_and_keeps_reference() {
         let (mut sender, mut receiver) = (Context::default(), Context::default());
         let first = sender.compress(&digest(150, 1)).unwrap();
         receiver.expand(&first).unwrap();
@@ -151,21 +155,21 @@ mod tests {
     }
 
     #[test]
-    fn a_message_beyond_the_bound_is_sent_as_it_is() {
+    fn oversized_message_is_not_compressed() {
         let mut sender = Context::default();
         assert_eq!(sender.compress(&vec![0; MAX_COMPRESSED + 1]), None);
-        assert!(sender.last.is_empty(), "and takes no memory");
+        assert!(sender.last.is_empty(), "the message must not be kept as the reference");
     }
 
     #[test]
-    fn a_bomb_is_refused_by_its_declared_length_and_a_liar_by_its_room() {
+    fn oversized_or_misdeclared_payload_is_rejected() {
         let bomb = zstd::bulk::compress(&vec![0; 64 << 20], 1).unwrap();
         assert!(bomb.len() < 16 << 10);
         let refused = Context::default().expand(&bomb).unwrap_err();
         assert_eq!(refused, ExpandError::Oversize(64 << 20));
         // Lower the header's one-byte length, so that the content exceeds the declared size.
         let mut liar = zstd::bulk::compress(&[7; 200], 1).unwrap();
-        assert_eq!(liar[5], 200, "where zstd puts the length of a short frame");
+        assert_eq!(liar[5], 200, "expected the content size at this offset of a short zstd frame");
         liar[5] = 100;
         assert_eq!(Context::default().expand(&liar), Err(ExpandError::Malformed));
         // A stream does not declare its length.
@@ -174,11 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_make_no_sense_and_another_context_are_refused() {
+    fn invalid_payload_or_wrong_reference_is_rejected() {
         assert_eq!(Context::default().expand(b"no zstd at all"), Err(ExpandError::Malformed));
         let mut sender = Context::default();
         sender.compress(&digest(150, 1));
         let compressed = sender.compress(&digest(150, 2)).unwrap();
-        assert!(Context::default().expand(&compressed).is_err(), "the receiver never saw the first");
+        assert!(
+            Context::default().expand(&compressed).is_err(),
+            "the receiver does not have the first message"
+        );
     }
 }

@@ -150,19 +150,20 @@ impl Reason {
     /// Returns the remedy from the perspective of the rejected node.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
-            Self::Version => "run the same release on all nodes, or upgrade to a release in between first",
+            Self::Version => "run the same release on all nodes, or upgrade to an intermediate release first",
             Self::Name => "give all nodes the same --cluster.name",
             Self::Key => "give all nodes the same --cluster.key-file",
-            Self::Conflict => "give this node another --cluster.node-name, or stop the other process",
-            Self::Generation => "none needed: the node starts again with a higher generation",
+            Self::Conflict => "give this node a different --cluster.node-name, or stop the other process",
+            Self::Generation => "none needed: the node retries with a higher generation",
             Self::Advertise => {
-                "set --cluster.advertise-address to an address at which the peers reach this node's --server.http.listen-addr"
+                "set --cluster.advertise-address to an address at which peers can reach this node's \
+                 --server.http.listen-addr"
             }
             Self::Full => {
                 "run the latest release on all nodes, or use shorter --cluster.node-name values or fewer nodes"
             }
             Self::Protocol => "run the same release on all nodes and check for proxies between them",
-            Self::Unavailable => "none needed: it is tried again",
+            Self::Unavailable => "none needed: the connection is retried",
             Self::Tls => SAME_EVERYWHERE,
             Self::Alloy => APART_FROM_ALLOY,
         }
@@ -170,11 +171,12 @@ impl Reason {
 }
 
 /// The remedy for contact with Alloy, whose protocol and ownership rules are incompatible.
-const APART_FROM_ALLOY: &str = "collectors and Alloy nodes form no cluster together: give each cluster its own addresses to join, and never let \
-                                both scrape the same targets";
+const APART_FROM_ALLOY: &str = "collectors and Alloy nodes cannot form a cluster together: give each cluster its own join addresses, \
+     and never let both scrape the same targets";
 
 /// The remedy when only some nodes use TLS.
-pub(super) const SAME_EVERYWHERE: &str = "start all nodes with --cluster.enable-tls and with certificates of the authority in --cluster.tls-ca-path";
+pub(super) const SAME_EVERYWHERE: &str = "start all nodes with --cluster.enable-tls and with certificates issued by the CA in \
+     --cluster.tls-ca-path";
 
 /// An error opening a byte stream to an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -186,13 +188,13 @@ pub(crate) enum ConnectError {
     #[error("{0}")]
     Unreachable(String),
     /// The connection attempt timed out.
-    #[error("no answer within {} s", CONNECT_TIMEOUT.as_secs())]
+    #[error("connection timed out after {} s", CONNECT_TIMEOUT.as_secs())]
     TimedOut,
     /// A server is listening, but does not serve this protocol over HTTP/2 on this path.
     #[error("{0}")]
     NotOurs(String),
     /// The server is Grafana Alloy.
-    #[error("that is a Grafana Alloy node")]
+    #[error("the peer is a Grafana Alloy node")]
     Alloy,
     /// Only one side uses TLS, or one side rejects the other's certificate.
     #[error("{cause}")]
@@ -211,15 +213,15 @@ pub(crate) enum ConnectError {
 pub(crate) enum DialError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    #[error("the handshake was not done within {} s", HANDSHAKE_TIMEOUT.as_secs())]
+    #[error("the handshake timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]
     Handshake,
     #[error("{detail}")]
     Rejected { reason: Reason, detail: String, generation: u64 },
     #[error(transparent)]
     Stream(#[from] FrameError),
-    #[error("nothing was heard for {} s", IDLE_TIMEOUT.as_secs())]
+    #[error("no data received for {} s", IDLE_TIMEOUT.as_secs())]
     Silent,
-    #[error("its queue was full")]
+    #[error("the send queue overflowed")]
     Overflow,
 }
 
@@ -268,17 +270,18 @@ impl DialError {
     pub(crate) fn remedy(&self) -> &'static str {
         match self {
             Self::Connect(ConnectError::Refused) => {
-                "check that the peer runs and listens on this address and port"
+                "check that the peer is running and listening on this address and port"
             }
             Self::Connect(ConnectError::NotOurs(_)) => {
-                "check that the port is the peer's --server.http.listen-addr and that it runs with clustering enabled"
+                "check that the port is the peer's --server.http.listen-addr and that the peer has \
+                 clustering enabled"
             }
             Self::Connect(ConnectError::Tls { remedy, .. }) => remedy,
             Self::Connect(ConnectError::Alloy) => APART_FROM_ALLOY,
             Self::Connect(_) => "check routes, firewalls and network policies between the nodes",
             Self::Rejected { reason, .. } => reason.remedy(),
             Self::Handshake | Self::Silent => "check that the peer is not stalled or starved of CPU",
-            Self::Stream(_) | Self::Overflow => "none needed: it is tried again",
+            Self::Stream(_) | Self::Overflow => "none needed: the connection is retried",
         }
     }
 }

@@ -152,21 +152,21 @@ pub(crate) enum FrameError {
     Undersize(usize),
     #[error("frame kind {0} does not exist in this protocol version")]
     UnknownKind(u8),
-    #[error("a {0:?} message can't be read")]
+    #[error("failed to decode a {0:?} message")]
     Nonsense(Kind),
-    #[error("a frame of a kind that is never cut came in pieces")]
+    #[error("received a fragment of a frame kind that is never fragmented")]
     UnexpectedFragment,
-    #[error("a frame's MAC does not verify: it was changed, repeated or reordered on its way")]
+    #[error("frame MAC verification failed: the frame was modified, replayed or reordered in transit")]
     BadMac,
-    #[error("a frame's compressed payload does not come out as declared")]
+    #[error("failed to decompress a frame to its declared length")]
     BadCompression,
     #[error("the stream ended within a frame")]
     Truncated,
     #[error("the stream was closed")]
     Closed,
-    #[error("the peer took nothing for {} s", WRITE_TIMEOUT.as_secs())]
+    #[error("the write timed out after {} s", WRITE_TIMEOUT.as_secs())]
     Stuck,
-    #[error("the connection broke: {0}")]
+    #[error("the connection failed: {0}")]
     Broken(String),
 }
 

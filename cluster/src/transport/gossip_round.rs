@@ -51,15 +51,17 @@ pub(crate) enum Unfit {
 impl fmt::Display for Unfit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Long(bytes) => write!(f, "{bytes} bytes of gossip exceed the limit of {MAX_BYTES}"),
+            Self::Long(bytes) => {
+                write!(f, "gossip message of {bytes} bytes exceeds the limit of {MAX_BYTES}")
+            }
             Self::Processes(count) => {
-                write!(f, "gossip about {count} processes exceeds the limit of {MAX_PROCESSES}")
+                write!(f, "gossip digest with {count} processes exceeds the limit of {MAX_PROCESSES}")
             }
             Self::Name(bytes) => {
-                write!(f, "gossip about a node name of {bytes} bytes exceeds the limit of {MAX_NAME_BYTES}")
+                write!(f, "gossiped node name of {bytes} bytes exceeds the limit of {MAX_NAME_BYTES}")
             }
-            Self::Blocks => write!(f, "gossip in more than {MAX_BLOCKS} packed blocks"),
-            Self::Short => f.write_str("gossip that ends too early"),
+            Self::Blocks => write!(f, "gossip delta has more than {MAX_BLOCKS} compressed blocks"),
+            Self::Short => f.write_str("gossip message is truncated"),
         }
     }
 }
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cluster_gossips_passes() {
+    fn valid_messages_are_accepted() {
         assert_eq!(check(&[digest("collector-17", 500), vec![0, 0]].concat()), Ok(()));
         assert_eq!(check(&delta(MAX_BLOCKS)), Ok(()));
         let mut both = digest("a", 2);
@@ -201,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn only_what_brings_values_counts() {
+    fn only_delta_blocks_count_as_values() {
         assert_eq!(most_values(&digest("a", 7)), Ok(0));
         assert_eq!(most_values(&delta(0)), Ok(0));
         assert_eq!(most_values(&delta(3)), Ok(3 * 65_536));
     }
 
     #[test]
-    fn what_unpacks_beyond_bounds_does_not() {
+    fn messages_beyond_limits_are_rejected() {
         assert_eq!(check(&vec![0; MAX_BYTES + 1]), Err(Unfit::Long(MAX_BYTES + 1)));
         assert_eq!(check(&digest("", MAX_PROCESSES as u16 + 1)), Err(Unfit::Processes(MAX_PROCESSES + 1)));
         assert_eq!(check(&digest(&"x".repeat(MAX_NAME_BYTES + 1), 1)), Err(Unfit::Name(MAX_NAME_BYTES + 1)));
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_cut_anywhere_is_too_short() {
+    fn truncated_message_is_rejected() {
         for message in [digest("node", 3), delta(3)] {
             for end in 0..message.len() {
                 assert_eq!(check(&message[..end]), Err(Unfit::Short), "{end}");

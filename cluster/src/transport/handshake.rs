@@ -96,7 +96,7 @@ async fn open_unbounded(
     writer.send(Kind::Hello, hello.clone()).await?;
     let challenge = expect(&mut reader, Kind::Challenge).await?;
     let Challenge { compression, textual_key, mode, .. } = check_challenge(&challenge, local, key.is_some())?;
-    let mode = Mode::try_from(mode).map_err(|_| nonsense("the challenge"))?;
+    let mode = Mode::try_from(mode).map_err(|_| nonsense("challenge"))?;
     let transcript = auth::transcript(&hello, &challenge);
     let (shown, as_it_reads) = match key.as_deref() {
         Some(key) if !textual_key => {
@@ -115,7 +115,7 @@ async fn open_unbounded(
         }
     })?;
     let nodes = check_accept(&accept, shown, &transcript)?;
-    let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| nonsense("the peer's record"))?;
+    let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| nonsense("peer record"))?;
     let (outgoing, incoming) = seals(shown, &transcript);
     establish(&mut reader, &mut writer, (incoming, outgoing), compression);
     Ok(Session { reader, writer, peer, nodes, intent, mode })
@@ -137,12 +137,12 @@ fn hello(local: &Local, addr: SocketAddr, intent: Intent, keyed: bool) -> Hello 
 }
 
 fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challenge, DialError> {
-    let challenge = Challenge::decode(payload).map_err(|_| nonsense("the challenge"))?;
+    let challenge = Challenge::decode(payload).map_err(|_| nonsense("challenge"))?;
     if !local.protocols.contains(challenge.protocol.max(1)) {
         return Err(rejected(
             Reason::Version,
             format!(
-                "the peer chose cluster protocol {}, this node speaks {}",
+                "the peer chose cluster protocol {}, but this node supports {}",
                 challenge.protocol, local.protocols
             ),
         ));
@@ -151,7 +151,7 @@ fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challen
         return Err(rejected(Reason::Key, one_sided_key(keyed)));
     }
     if challenge.nonce.len() != NONCE_BYTES {
-        return Err(nonsense("the challenge's nonce"));
+        return Err(nonsense("challenge nonce"));
     }
     Ok(challenge)
 }
@@ -172,13 +172,13 @@ fn establish(
 }
 
 fn check_accept(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Nodes, DialError> {
-    let accept = Accept::decode(payload).map_err(|_| nonsense("the acceptance"))?;
+    let accept = Accept::decode(payload).map_err(|_| nonsense("accept message"))?;
     if let Some(key) = key
         && !auth::same(&key.accepter_proof(transcript, &accept.body), &accept.tag)
     {
         return Err(rejected(Reason::Key, "the peer could not prove that it has this node's cluster key"));
     }
-    wire::list(accept.body.into()).ok_or_else(|| nonsense("the list of nodes"))
+    wire::list(accept.body.into()).ok_or_else(|| nonsense("node list"))
 }
 
 /// Performs the accepting side of the handshake. `admit` makes the final decision, after the version, name
@@ -195,7 +195,7 @@ where
     let steps = accept_steps(reader, &mut writer, local, admit, &mut claimed);
     let outcome = match timeout(HANDSHAKE_TIMEOUT, steps).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(Reason::Protocol.reject("the handshake took too long")),
+        Err(_) => Err(Reason::Protocol.reject("the handshake timed out")),
     };
     match outcome {
         Ok((reader, PeerHello { peer, intent, mode, .. })) => {
@@ -204,7 +204,7 @@ where
         Err(reject) => {
             // The peer may already be gone. The rejection is counted and logged on this side regardless.
             let sent = writer.send(Kind::Reject, reject.encode_to_vec()).await;
-            tracing::debug!(reason = reject.reason, sent = sent.is_ok(), "cluster stream refused");
+            tracing::debug!(reason = reject.reason, sent = sent.is_ok(), "rejected a cluster stream");
             Err(Refused { reason: Reason::from_wire(reject.reason), detail: reject.detail, claimed })
         }
     }
@@ -248,18 +248,21 @@ fn check_hello(
     keyed: bool,
     claimed: &mut Option<(String, SocketAddr)>,
 ) -> Result<Greeting, Reject> {
-    let hello = Hello::decode(payload).map_err(|_| Reason::Protocol.reject("the hello can't be read"))?;
+    let hello =
+        Hello::decode(payload).map_err(|_| Reason::Protocol.reject("failed to decode the hello message"))?;
     let record = hello.sender.as_ref().and_then(Node::record);
     *claimed = record.as_ref().map(|record| (record.identity.name.to_string(), record.identity.addr));
     let theirs = Protocols::from_wire(hello.oldest_protocol, hello.protocol);
     let Some(protocol) = local.protocols.common(theirs) else {
-        return Err(Reason::Version
-            .reject(format!("this peer speaks cluster protocol {}, the node {theirs}", local.protocols)));
+        return Err(Reason::Version.reject(format!(
+            "this peer supports cluster protocol {}, but the node supports {theirs}",
+            local.protocols
+        )));
     };
     if hello.cluster != *local.cluster {
         let theirs = wire::clean(&hello.cluster);
         return Err(Reason::Name.reject(format!(
-            "this peer belongs to the cluster \"{}\", the node to \"{theirs}\"",
+            "this peer belongs to the cluster \"{}\", but the node belongs to \"{theirs}\"",
             local.cluster
         )));
     }
@@ -267,7 +270,7 @@ fn check_hello(
         return Err(Reason::Key.reject(one_sided_key(hello.keyed)));
     }
     if hello.nonce.len() != NONCE_BYTES {
-        return Err(Reason::Protocol.reject("the hello's nonce has a wrong length"));
+        return Err(Reason::Protocol.reject("the nonce of the hello message has the wrong length"));
     }
     let intent = Intent::from_wire(hello.intent);
     match (record, intent) {
@@ -277,7 +280,7 @@ fn check_hello(
             let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
             Ok(Greeting { hello, compression, protocol })
         }
-        _ => Err(Reason::Protocol.reject("the hello has no usable name and address")),
+        _ => Err(Reason::Protocol.reject("the hello message has no valid name and address")),
     }
 }
 
@@ -298,7 +301,8 @@ fn purpose(local: &Local, opener: &Record, intent: Intent, dialled: &str) -> (In
 
 /// Verifies the opener's proof and returns the key that it used, if the cluster has keys.
 fn check_proof(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Option<Key>, Reject> {
-    let proof = Proof::decode(payload).map_err(|_| Reason::Protocol.reject("the proof can't be read"))?;
+    let proof =
+        Proof::decode(payload).map_err(|_| Reason::Protocol.reject("failed to decode the proof message"))?;
     let Some(key) = key else { return Ok(None) };
     let proven = key.proven(transcript, &proof.tag);
     proven.map(Some).ok_or_else(|| Reason::Key.reject("the node's cluster key differs from this peer's"))
@@ -313,10 +317,10 @@ fn seals(key: Option<&Key>, transcript: &Tag) -> (Option<Seal>, Option<Seal>) {
 async fn expect(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, DialError> {
     match reader.next().await?.ok_or(FrameError::Closed)? {
         Frame { kind: Kind::Reject, payload } => {
-            Err(Reject::decode(payload).map_or_else(|_| nonsense("the refusal"), DialError::from))
+            Err(Reject::decode(payload).map_or_else(|_| nonsense("reject message"), DialError::from))
         }
         frame if frame.kind == kind => Ok(frame.payload),
-        frame => Err(nonsense(&format!("a {:?} frame", frame.kind))),
+        frame => Err(nonsense(&format!("{:?} frame", frame.kind))),
     }
 }
 
@@ -325,7 +329,7 @@ async fn receive(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, Reject> 
     match reader.next().await {
         Ok(Some(frame)) if frame.kind == kind => Ok(frame.payload),
         Ok(Some(frame)) => {
-            Err(Reason::Protocol.reject(format!("a {:?} frame came in place of {kind:?}", frame.kind)))
+            Err(Reason::Protocol.reject(format!("received a {:?} frame, expected {kind:?}", frame.kind)))
         }
         Ok(None) => Err(broken(FrameError::Closed)),
         Err(error) => Err(broken(error)),
@@ -337,7 +341,7 @@ fn broken(error: FrameError) -> Reject {
 }
 
 fn nonsense(what: &str) -> DialError {
-    rejected(Reason::Protocol, format!("{what} makes no sense in protocol version {}", Protocols::SPOKEN))
+    rejected(Reason::Protocol, format!("invalid {what} for protocol version {}", Protocols::SPOKEN))
 }
 
 fn rejected(reason: Reason, detail: impl Into<String>) -> DialError {
@@ -346,9 +350,9 @@ fn rejected(reason: Reason, detail: impl Into<String>) -> DialError {
 
 fn one_sided_key(opener_has_one: bool) -> &'static str {
     if opener_has_one {
-        "the node has a cluster key and the peer it dialled has none"
+        "the node has a cluster key, but the peer that it dialed has none"
     } else {
-        "the peer requires a cluster key and the node has none"
+        "the peer requires a cluster key, but the node has none"
     }
 }
 

@@ -91,7 +91,7 @@ where
 {
     let failed = |error: hyper::Error| match &verdict {
         Some(verdict) => tls::broken(verdict),
-        None => ConnectError::NotOurs(format!("the port does not answer in HTTP/2: {error}")),
+        None => ConnectError::NotOurs(format!("the port does not support HTTP/2: {error}")),
     };
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
         .initial_stream_window_size(WINDOW)
@@ -130,9 +130,11 @@ fn check_response(response: &Response<Incoming>, is_tls: bool) -> Result<(), Con
         StatusCode::OK if ours => Ok(()),
         StatusCode::UPGRADE_REQUIRED => Err(tls::required(is_tls)),
         StatusCode::SERVICE_UNAVAILABLE => {
-            Err(ConnectError::NotOurs("the peer takes no further streams at the moment (503)".into()))
+            Err(ConnectError::NotOurs("the peer is not accepting new streams at the moment (503)".into()))
         }
-        status => Err(ConnectError::NotOurs(format!("{PATH} answered {status}, not as a cluster endpoint"))),
+        status => {
+            Err(ConnectError::NotOurs(format!("{PATH} returned {status} and is not a cluster endpoint")))
+        }
     }
 }
 
@@ -155,7 +157,7 @@ impl Drop for Connection {
 
 struct Incoming2 {
     body: BodyDataStream<Incoming>,
-    #[expect(dead_code, reason = "held for its drop")]
+    #[expect(dead_code, reason = "closes the connection when dropped")]
     connection: Connection,
 }
 
@@ -193,10 +195,10 @@ impl Body for ChannelBody {
 pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<StreamBody> {
     let remote = request.extensions().get::<SocketAddr>().copied();
     if request.uri().path() != PATH {
-        inbound.refuse(remote, Reason::Alloy, "it speaks the protocol of Grafana Alloy's clusters");
+        inbound.refuse(remote, Reason::Alloy, "the peer uses Grafana Alloy's cluster protocol");
         return refusal(
             StatusCode::MISDIRECTED_REQUEST,
-            "that is a collector node: it forms no cluster with Grafana Alloy",
+            "this is a collector node, which cannot form a cluster with Grafana Alloy",
         );
     }
     if let Some((status, message)) = unfit(&request) {
@@ -205,18 +207,21 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
     if !inbound.has_room() {
         return refusal(
             StatusCode::SERVICE_UNAVAILABLE,
-            "too many cluster streams are being opened, or this node is going",
+            "too many cluster streams are being opened, or this node is shutting down",
         );
     }
     if inbound.needs_tls {
         let channel = request.extensions().get().copied().unwrap_or(Channel::Plain);
         if channel != Channel::Verified {
-            let detail =
-                if channel == Channel::Plain { "it does not speak TLS" } else { "it shows no certificate" };
+            let detail = if channel == Channel::Plain {
+                "the peer does not use TLS"
+            } else {
+                "the peer presented no certificate"
+            };
             inbound.refuse(remote, Reason::Tls, detail);
             return refusal(
                 StatusCode::UPGRADE_REQUIRED,
-                "cluster streams need TLS with a certificate of the cluster's authority",
+                "cluster streams require TLS with a certificate issued by the cluster's CA",
             );
         }
     }
@@ -234,7 +239,7 @@ fn unfit<B>(request: &Request<B>) -> Option<(StatusCode, &'static str)> {
     if request.version() != Version::HTTP_2 {
         return Some((
             StatusCode::HTTP_VERSION_NOT_SUPPORTED,
-            "cluster streams need HTTP/2 end to end: is there a proxy between the nodes that speaks HTTP/1?",
+            "cluster streams require HTTP/2 end to end: check for an HTTP/1 proxy between the nodes",
         ));
     }
     if request.method() != Method::POST {

@@ -104,7 +104,7 @@ impl Inbound {
         transport.tell(PeerEvent::Accepted { peer: session.peer, duplex: None }).await;
         tokio::select! {
             error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Simplex) => {
-                tracing::debug!(?peer, %error, "a peer's stream to this node ended");
+                tracing::debug!(?peer, %error, "inbound stream ended");
             }
             () = place.lost() => {}
         }

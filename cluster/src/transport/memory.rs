@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_cut_holds_bytes_back_and_a_heal_delivers_them() {
+    async fn cut_link_buffers_bytes_until_healed() {
         let network = Network::new();
         let (dialled, mut accepted) = pair(&network).await;
         network.cut(addr(1), addr(2));
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_crash_breaks_streams_and_refuses_new_ones() {
+    async fn crash_breaks_streams_and_refuses_connections() {
         let network = Network::new();
         let (mut dialled, _accepted) = pair(&network).await;
         network.crash(addr(2));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stalled_node_answers_nobody_until_it_goes_on() {
+    async fn stalled_node_accepts_no_connections_until_resumed() {
         let network = Network::new();
         let _listener = network.listen(addr(2));
         network.stall(addr(2));
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn bytes_take_as_long_as_the_delay() {
+    async fn bytes_are_delayed_by_configured_delay() {
         let network = Network::new();
         let (dialled, mut accepted) = pair(&network).await;
         network.delay(Duration::from_millis(70));

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn news_come_before_gossip_and_gossip_before_bulk() {
+    async fn control_precedes_gossip_and_gossip_precedes_bulk() {
         let outbox = outbox();
         for kind in [Kind::Ownership, Kind::Gossip, Kind::Nodes, Kind::Response] {
             assert_eq!(outbox.push(kind, Bytes::from_static(b"x")), Pushed::Queued);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_response_holds_up_no_handover() {
+    async fn long_response_does_not_delay_handover() {
         let outbox = outbox();
         outbox.push(Kind::Response, vec![0; 3 * MAX_PAYLOAD].into());
         outbox.push(Kind::Ownership, Bytes::new());
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gossip_that_piles_up_loses_its_oldest_round_and_is_counted() {
+    async fn excess_gossip_drops_and_counts_oldest_message() {
         let outbox = outbox();
         for _ in 0..MAX_GOSSIP {
             assert_eq!(outbox.push(Kind::Gossip, Bytes::new()), Pushed::Queued);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_ownership_message_without_room_gives_the_stream_up() {
+    async fn ownership_overflow_closes_stream() {
         let outbox = outbox();
         let big = Bytes::from(vec![0; MAX_BYTES / 2]);
         assert_eq!(outbox.push(Kind::Ownership, big.clone()), Pushed::Queued);
@@ -293,7 +293,7 @@ mod tests {
         let (sender, _receiver) = mpsc::channel(1);
         assert_eq!(outbox.write_to(&mut FrameWriter::new(sender)).await, Ok(End::Overflow));
         let metrics = outbox.shared.metrics.clone();
-        assert_eq!(metrics.unsent(Kind::Ownership).get(), 2, "two found no room");
+        assert_eq!(metrics.unsent(Kind::Ownership).get(), 2, "two messages were not queued");
         drop(outbox);
         assert_eq!(
             (metrics.unsent(Kind::Ownership).get(), metrics.tx_queue_length.get()),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lists_of_nodes_that_a_peer_asks_for_and_does_not_take_give_the_stream_up() {
+    async fn control_lane_is_limited_by_bytes() {
         let outbox = outbox();
         let list = Bytes::from(vec![0; 1 << 20]);
         let queued = (0..1_000).take_while(|_| outbox.push(Kind::Nodes, list.clone()) == Pushed::Queued);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_empty_queue_waits_for_a_message() {
+    async fn empty_queue_waits_for_message() {
         let outbox = outbox();
         let (sender, mut receiver) = mpsc::channel(4);
         let task = tokio::spawn({

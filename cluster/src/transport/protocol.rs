@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_nodes_use_the_newest_version_that_both_speak() {
+    fn newest_common_version_is_selected() {
         let [first, both, second, later] =
             [(1, 1), (1, 2), (2, 2), (2, 3)].map(|(oldest, newest)| Protocols::new(oldest, newest));
         assert_eq!(first.common(both), Some(1));
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_one_version_speaks_no_other() {
+    fn omitted_oldest_version_means_single_version() {
         assert_eq!(Protocols::from_wire(0, 1), Protocols::new(1, 1));
         assert_eq!(Protocols::from_wire(3, 2), Protocols::new(2, 3));
         assert_eq!(

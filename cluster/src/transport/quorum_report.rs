@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn a_report_survives_the_wire() {
+    fn report_round_trips() {
         assert_eq!(QuorumReport::read(&QuorumReport::write(&report())), Some(report()));
         let short = quorum::QuorumReport { state: None, lost: Vec::new(), ..report() };
         assert_eq!(QuorumReport::read(&QuorumReport::write(&short)), Some(short));
     }
 
     #[test]
-    fn reports_that_make_no_sense_are_not_taken() {
+    fn invalid_reports_are_rejected() {
         assert_eq!(QuorumReport::read(b"\xff\xff"), None);
         let spoil: [fn(&mut quorum::QuorumReport); 3] = [
             |report| report.lost.push((Name::from("a\nb"), 1)),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_comes_off_again() {
+    fn stamp_round_trips() {
         assert_eq!(dated(date(300, b"message")), Some((300, Bytes::from_static(b"message"))));
         assert_eq!(dated(Bytes::from_static(b"short")), None);
     }

@@ -35,10 +35,10 @@ impl Refusals {
         let address = shown(remote.or(claimed_addr));
         let reason = refused.reason.as_str();
         if refused.reason == Reason::Unavailable || !self.first(address.clone(), reason.into()) {
-            tracing::debug!(%address, node = name, reason, "refused a peer again");
+            tracing::debug!(%address, node = name, reason, "rejected a peer again");
             return;
         }
-        tracing::warn!(%address, node = name, reason, cause = %refused.detail, remedy = refused.reason.remedy(), "refused a peer");
+        tracing::warn!(%address, node = name, reason, cause = %refused.detail, remedy = refused.reason.remedy(), "rejected a peer");
     }
 
     /// Reports a peer's message that was dropped.
@@ -46,11 +46,11 @@ impl Refusals {
         local.metrics.unread(kind).inc();
         let address = shown(Some(peer.addr));
         if !self.first(address.clone(), format!("{kind:?}").into()) {
-            tracing::debug!(%address, node = %peer.name, ?kind, %cause, "dropped a node's message again");
+            tracing::debug!(%address, node = %peer.name, ?kind, %cause, "dropped a peer's message again");
             return;
         }
         let remedy = Reason::Protocol.remedy();
-        tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a node's message");
+        tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a peer's message");
     }
 
     fn first(&self, address: String, reason: Cow<'static, str>) -> bool {
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_offence_is_logged_once_per_peer_and_reason_and_again_after_an_hour() {
+    async fn violation_is_logged_once_per_peer_and_reason_per_hour() {
         let refusals = Refusals::default();
         assert!(refusals.first("10.0.0.1".into(), "key".into()));
         assert!(!refusals.first("10.0.0.1".into(), "key".into()));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn strangers_with_ever_new_addresses_fill_neither_memory_nor_log() {
+    async fn many_distinct_addresses_do_not_grow_state_or_log() {
         let refusals = Refusals::default();
         let logged =
             (0..10 * MAX_REMEMBERED).filter(|index| refusals.first(index.to_string(), "key".into())).count();

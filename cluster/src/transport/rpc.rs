@@ -35,19 +35,19 @@ pub enum RequestError {
     #[error("no live cluster node is named \"{0}\"")]
     UnknownPeer(String),
     /// There is no stream to the peer at the moment.
-    #[error("there is no stream to the cluster node \"{0}\" at the moment")]
+    #[error("no stream to the cluster node \"{0}\" is currently open")]
     NotConnected(String),
     /// The request or its response exceeds [`MAX_BODY_BYTES`].
     #[error("{0} bytes exceed the limit of {MAX_BODY_BYTES} for a message between cluster nodes")]
     TooLarge(usize),
     /// No response arrived within [`REQUEST_TIMEOUT`].
-    #[error("the cluster node did not answer within {} s", REQUEST_TIMEOUT.as_secs())]
+    #[error("the request to the cluster node timed out after {} s", REQUEST_TIMEOUT.as_secs())]
     TimedOut,
     /// Too many requests are outstanding.
-    #[error("{MAX_PENDING} questions to cluster nodes wait for answers already")]
+    #[error("{MAX_PENDING} requests to cluster nodes are already pending")]
     Busy,
     /// The peer returned an error.
-    #[error("the cluster node answered: {0}")]
+    #[error("the cluster node returned an error: {0}")]
     Failed(String),
     /// The node has shut down.
     #[error("the cluster node has shut down")]
@@ -155,8 +155,8 @@ impl Handlers {
     /// Handles a request.
     pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, String> {
         let handler = self.table.load().get(kind).cloned();
-        let handler =
-            handler.ok_or_else(|| format!("this node answers no questions of kind \"{}\"", clean(kind)))?;
+        let handler = handler
+            .ok_or_else(|| format!("this node has no handler for requests of kind \"{}\"", clean(kind)))?;
         let answer = timeout(REQUEST_TIMEOUT, handler(body))
             .await
             .map_err(|_| RequestError::TimedOut.to_string())??;
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_reaches_the_question_it_belongs_to() {
+    async fn response_is_matched_to_its_request() {
         let pending = Pending::default();
         let (first, second) = (pending.register(1).unwrap(), pending.register(1).unwrap());
         pending.answer(1, response(second.id, ""));
@@ -186,16 +186,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_from_another_peer_is_ignored() {
+    async fn response_from_another_stream_is_ignored() {
         let pending = Pending::default();
         let waiting = pending.register(1).unwrap();
         pending.answer(2, response(waiting.id, ""));
         assert_eq!(waiting.answer().await, Err(RequestError::TimedOut));
-        assert!(pending.waiting.lock().is_empty(), "given up questions are forgotten");
+        assert!(pending.waiting.lock().is_empty(), "timed-out requests must be removed");
     }
 
     #[tokio::test]
-    async fn a_broken_stream_fails_its_questions_at_once() {
+    async fn broken_stream_fails_its_requests_immediately() {
         let pending = Pending::default();
         let (lost, kept) = (pending.register(1).unwrap(), pending.register(2).unwrap());
         pending.fail(1, "a");
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn questions_that_wait_are_bounded() {
+    async fn pending_requests_are_bounded() {
         let pending = Pending::default();
         let waiting: Vec<_> = (0..MAX_PENDING).map(|_| pending.register(1).unwrap()).collect();
         assert_eq!(pending.register(1).err(), Some(RequestError::Busy));
@@ -214,13 +214,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn handlers_answer_by_kind_within_bounds_of_time_and_size() {
+    async fn handlers_dispatch_by_kind_with_time_and_size_limits() {
         let handlers = Handlers::default();
         handlers.set("echo", |body| async { Ok(body) });
         handlers.set("slow", |_| std::future::pending());
         handlers.set("huge", |_| async { Ok(Bytes::from(vec![0; MAX_BODY_BYTES + 1])) });
         assert_eq!(handlers.handle("echo", Bytes::from_static(b"x")).await, Ok(Bytes::from_static(b"x")));
-        for (kind, part) in [("slow", "10 s"), ("huge", "limit"), ("other", "no questions of kind \"other\"")]
+        for (kind, part) in
+            [("slow", "10 s"), ("huge", "limit"), ("other", "no handler for requests of kind \"other\"")]
         {
             let error = handlers.handle(kind, Bytes::new()).await.unwrap_err();
             assert!(error.contains(part), "{error}");

@@ -264,7 +264,7 @@ impl<'a> Stream<'a> {
         let outbox = self.outbox.clone();
         let handlers = self.transport.handlers.clone();
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
-            let error = format!("more than {MAX_REQUESTS_PER_PEER} requests at once");
+            let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");
             outbox.push(Kind::Response, Response { id, error, body: Bytes::new() }.encode_to_vec().into());
             return;
         };

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_too_many_ends_the_oldest_of_its_peer_and_no_other() {
+    async fn excess_stream_evicts_oldest_stream_of_same_peer() {
         let streams = StreamLimit::default();
         let mut other = streams.enter(&peer(2));
         let mut places: Vec<_> = (0..=MAX_PER_PEER).map(|_| streams.enter(&peer(1))).collect();

@@ -31,10 +31,11 @@ pub trait PeerTls: fmt::Debug + Send + Sync + 'static {
     fn server_name(&self) -> Option<ServerName<'static>>;
 }
 
-const ANOTHER_NAME: &str = "give all nodes one --cluster.tls-server-name that their certificates bear, or certificates with the node's address \
-                            among the subject alternative names";
-const RENEW: &str = "renew the peer's --cluster.tls-cert-path, or set the clocks right";
-const BOTH_PURPOSES: &str = "let the certificate's extended key usage allow both serverAuth and clientAuth";
+const ANOTHER_NAME: &str = "set --cluster.tls-server-name on all nodes to a name that their certificates contain, or use \
+     certificates with the node's address among the subject alternative names";
+const RENEW: &str = "renew the peer's --cluster.tls-cert-path, or correct the clocks";
+const BOTH_PURPOSES: &str =
+    "use a certificate whose extended key usage allows both serverAuth and clientAuth";
 const LOOK_THERE: &str = "check this node's --cluster.tls-cert-path against the peer's --cluster.tls-ca-path, its dates and its extended key usage \
                           (serverAuth and clientAuth); the peer's log names the cause";
 
@@ -59,11 +60,11 @@ pub(super) async fn encrypt(
         TlsConnector::from(tls.config()).connect(name, socket).await.map_err(|error| {
             match inner(&error) {
                 Some(error) => explained(error),
-                None => failure(format!("the peer does not speak TLS: {error}"), SAME_EVERYWHERE),
+                None => failure(format!("the peer does not use TLS: {error}"), SAME_EVERYWHERE),
             }
         })?;
     if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-        return Err(ConnectError::NotOurs("the port does not answer in HTTP/2 over TLS".to_owned()));
+        return Err(ConnectError::NotOurs("the port does not support HTTP/2 over TLS".to_owned()));
     }
     let verdict = Verdict::default();
     Ok((Encrypted { stream, verdict: verdict.clone() }, verdict))
@@ -73,16 +74,16 @@ pub(super) async fn encrypt(
 pub(super) fn broken(verdict: &Verdict) -> ConnectError {
     match verdict.get() {
         Some(error) => explained(error),
-        None => failure("the peer ended the connection right after the TLS handshake", LOOK_THERE),
+        None => failure("the peer closed the connection right after the TLS handshake", LOOK_THERE),
     }
 }
 
 /// Returns the error for a peer that requires TLS or a client certificate.
 pub(super) fn required(is_tls: bool) -> ConnectError {
     let cause = if is_tls {
-        "the peer has not seen a certificate of this node"
+        "the peer received no certificate from this node"
     } else {
-        "the peer takes cluster streams over TLS only"
+        "the peer accepts cluster streams only over TLS"
     };
     ConnectError::Tls { cause: cause.to_owned(), remedy: SAME_EVERYWHERE, refused: true }
 }
@@ -91,13 +92,16 @@ fn explained(error: &TlsError) -> ConnectError {
     match error {
         TlsError::InvalidCertificate(problem) => invalid(problem),
         TlsError::AlertReceived(AlertDescription::NoApplicationProtocol) => {
-            ConnectError::NotOurs("the port does not speak HTTP/2 over TLS".to_owned())
+            ConnectError::NotOurs("the port does not support HTTP/2 over TLS".to_owned())
         }
         TlsError::AlertReceived(alert) if is_about_certificate(*alert) => {
             let cause = format!("the peer does not accept this node's certificate: {alert:?}");
             ConnectError::Tls { cause, remedy: LOOK_THERE, refused: true }
         }
-        error => failure(format!("the peer does not speak TLS as this node does: {error}"), SAME_EVERYWHERE),
+        error => failure(
+            format!("the peer does not use TLS, or uses incompatible settings: {error}"),
+            SAME_EVERYWHERE,
+        ),
     }
 }
 
@@ -129,7 +133,7 @@ fn invalid(problem: &CertificateError) -> ConnectError {
         // A CA that was recreated under the same name causes a bad signature.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             return failure(
-                "the peer's certificate is of another authority than --cluster.tls-ca-path",
+                "the peer's certificate was not issued by the CA in --cluster.tls-ca-path",
                 SAME_EVERYWHERE,
             );
         }
@@ -141,9 +145,9 @@ fn invalid(problem: &CertificateError) -> ConnectError {
             format!("the peer's certificate expired at {}", date(*not_after))
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("the peer's certificate is valid from {} on", date(*not_before))
+            format!("the peer's certificate is not valid before {}", date(*not_before))
         }
-        problem => format!("the peer's certificate is refused: {problem}"),
+        problem => format!("the peer's certificate was rejected: {problem}"),
     };
     failure(cause, remedy)
 }
@@ -222,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expired_certificate_is_told_in_the_same_words_every_second() {
+    fn expired_certificate_message_is_stable_over_time() {
         let at = |seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
         let expired = |now| CertificateError::ExpiredContext { time: at(now), not_after: at(1_700_000_000) };
         let causes =
@@ -231,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_alert_about_the_certificate_is_a_refusal() {
+    fn only_certificate_alerts_are_rejections() {
         for (alert, expected) in [
             (AlertDescription::UnknownCA, true),
             (AlertDescription::CertificateRequired, true),
@@ -246,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn each_failure_names_what_to_change() {
+    fn each_failure_has_cause_and_remedy() {
         let name = || ServerName::try_from("10.0.0.1").unwrap();
         let wrong_name = CertificateError::NotValidForNameContext {
             expected: name(),
@@ -258,7 +262,7 @@ mod tests {
             (TlsError::InvalidCertificate(CertificateError::InvalidPurpose), "Purpose", "clientAuth"),
             (
                 TlsError::InvalidCertificate(CertificateError::UnknownIssuer),
-                "another authority",
+                "not issued by the CA",
                 "--cluster.tls-ca-path",
             ),
             (
@@ -268,7 +272,7 @@ mod tests {
             ),
             (
                 TlsError::InvalidMessage(rustls::InvalidMessage::InvalidContentType),
-                "does not speak TLS",
+                "does not use TLS",
                 "--cluster.enable-tls",
             ),
         ] {

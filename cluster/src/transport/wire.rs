@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_survives_the_wire() {
+    fn record_round_trips() {
         let record = node().record().unwrap();
         assert_eq!(Node::from(&record), node());
         let silent = Node { targets_digest: None, ..node() };
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_list_of_nodes_is_read_and_one_of_countless_empty_records_is_not() {
+    fn full_node_list_decodes_but_too_many_empty_records_do_not() {
         let text = "é".repeat(MAX_TEXT_BYTES / 4);
         let long =
             Node { name: "x".repeat(MAX_NAME_BYTES), version: text.clone(), config_hash: text, ..node() };
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_make_no_sense_are_not_taken() {
+    fn invalid_records_are_rejected() {
         let broken: [fn(&mut Node); 7] = [
             |node| node.name.clear(),
             |node| node.name = "x".repeat(MAX_NAME_BYTES + 1),
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_a_peer_is_bounded_and_has_no_control_characters() {
+    fn peer_text_is_truncated_and_stripped_of_control_characters() {
         let text = clean(&format!("a\u{1b}[31m\n{}", "b".repeat(5000)));
         assert!(text.starts_with("a[31mb"));
         assert!(text.len() <= MAX_TEXT_BYTES);

@@ -33,10 +33,10 @@ fn rejected(node: &Node, reason: &str) -> f64 {
 /// Waits until exactly `expected` peers were rejected for a reason. More are tolerated after a stall, because
 /// a timed-out handshake is counted too.
 async fn refused(node: &Node, reason: &str, expected: f64) {
-    within(BOUND, "each offence is counted", || rejected(node, reason) >= expected).await;
+    within(BOUND, "each violation is counted", || rejected(node, reason) >= expected).await;
     assert!(
         rejected(node, reason) == expected || standstills() > 0,
-        "{reason}: {}, not {expected}",
+        "{reason}: got {}, expected {expected}",
         rejected(node, reason)
     );
 }
@@ -56,7 +56,7 @@ async fn cluster_of_three() -> [Node; 3] {
     let (b, rogue) = (keyed("b", &[a.addr]).await, keyed("rogue", &[a.addr]).await);
     let nodes = [a, b, rogue];
     within(BOUND, "all streams are open", || nodes.iter().all(|node| streams(node) == 4.0)).await;
-    within(BOUND, "all take part", || participants(&nodes[0].cluster).len() == 3).await;
+    within(BOUND, "all nodes are participants", || participants(&nodes[0].cluster).len() == 3).await;
     nodes
 }
 
@@ -71,7 +71,7 @@ async fn others_go_on(nodes: &[Node; 3]) {
     for node in &nodes[..2] {
         let fences = node.metric("collector_cluster_fences_total").unwrap();
         let excused = f64::from(standstills());
-        assert!(fences <= excused, "{fences} fences, {excused} of them for want of a processor");
+        assert!(fences <= excused, "{fences} fences, but only {excused} scheduler stalls");
     }
 }
 
@@ -86,16 +86,16 @@ async fn over_a_relay() -> (Relay, Node, Node) {
     });
     let b = keyed("b", &[relay.addr]).await;
     within(BOUND, "the streams are open", || streams(&a) == 2.0 && streams(&b) == 2.0).await;
-    within(BOUND, "both take part", || participants(&a.cluster) == ["a", "b"]).await;
+    within(BOUND, "both nodes are participants", || participants(&a.cluster) == ["a", "b"]).await;
     (relay, a, b)
 }
 
 #[tokio::test]
-async fn a_handshake_that_is_replayed_is_refused_for_the_key_and_changes_nothing() {
+async fn replayed_handshake_is_rejected() {
     let (relay, a, _b) = over_a_relay().await;
     let before = rejected(&a, "key");
     let said = relay.recorded();
-    assert!(said.len() >= 2, "b has asked and has linked");
+    assert!(said.len() >= 2, "expected a join connection and a link connection from b");
     for (bytes, number) in said.iter().zip(1_u32..) {
         let _open = crate::relay::say(a.addr, bytes).await;
         refused(&a, "key", before + f64::from(number)).await;
@@ -105,7 +105,7 @@ async fn a_handshake_that_is_replayed_is_refused_for_the_key_and_changes_nothing
 }
 
 #[tokio::test]
-async fn a_frame_that_is_replayed_on_its_way_ends_the_stream_and_the_next_one_is_good() {
+async fn replayed_frame_closes_stream_and_peer_reconnects() {
     let (relay, a, b) = over_a_relay().await;
     let connections = relay.recorded().len();
     relay.repeat_next_data();
@@ -119,7 +119,7 @@ async fn a_frame_that_is_replayed_on_its_way_ends_the_stream_and_the_next_one_is
 }
 
 #[tokio::test]
-async fn foreign_versions_names_and_keys_get_their_reasons() {
+async fn invalid_hellos_are_rejected_with_their_reasons() {
     watch_for_standstills();
     let node = keyed("a", &[]).await;
     let good = hello(CLUSTER, nobody("x"), Intent::Check, true);
@@ -141,7 +141,7 @@ async fn foreign_versions_names_and_keys_get_their_reasons() {
 }
 
 #[tokio::test]
-async fn declared_lengths_beyond_all_bounds_end_the_stream_before_and_after_the_handshake() {
+async fn oversized_frames_close_stream_before_and_after_handshake() {
     let nodes = cluster_of_three().await;
     let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let lengths = [u32::MAX, 1 << 30, 16 * 1024 + 64];
@@ -149,7 +149,11 @@ async fn declared_lengths_beyond_all_bounds_end_the_stream_before_and_after_the_
         let stranger = Stranger::dial(nodes[0].addr).await;
         stranger.sender.send(Bytes::copy_from_slice(&length.to_be_bytes())).await.unwrap();
         let mut stranger = stranger;
-        assert_eq!(timeout(BOUND, stranger.ended()).await.unwrap(), 1, "a refusal, then the end");
+        assert_eq!(
+            timeout(BOUND, stranger.ended()).await.unwrap(),
+            1,
+            "expected one rejection frame before the stream ends"
+        );
     }
     let before = rejected(&nodes[0], "protocol");
     let mut stream = pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
@@ -161,32 +165,32 @@ async fn declared_lengths_beyond_all_bounds_end_the_stream_before_and_after_the_
     while pieces < 200 && stream.send_frame(kind::NODES, true, &[0; 200_000]).await {
         pieces += 1;
     }
-    assert!(pieces < 100, "{pieces} pieces of 200 kB were taken");
+    assert!(pieces < 100, "{pieces} fragments of 200 kB were accepted");
     refused(&nodes[0], "protocol", before + 2.0).await;
     others_go_on(&nodes).await;
 }
 
 #[tokio::test]
-async fn a_node_that_reads_nothing_is_given_up_and_holds_up_nobody() {
+async fn peer_that_stops_reading_is_disconnected() {
     let nodes = cluster_of_three().await;
     nodes[0].cluster.on_request("much", |_| async { Ok(Bytes::from(vec![7; 1 << 20])) });
     let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
-    within(BOUND, "its stream is open", || streams(&nodes[0]) == 5.0).await;
+    within(BOUND, "the peer's stream is open", || streams(&nodes[0]) == 5.0).await;
     let began = Instant::now();
     for id in 0..100 {
         stream.send(kind::REQUEST, &Question { id, kind: "much".into() }.encode_to_vec()).await;
     }
     others_go_on(&nodes).await;
     // The peer stays connected but reads nothing.
-    within(BOUND, "it is given up", || streams(&nodes[0]) == 4.0).await;
+    within(BOUND, "the peer's stream is closed", || streams(&nodes[0]) == 4.0).await;
     let waiting = began.elapsed();
-    assert!(waiting >= Duration::from_secs(5), "a peer that stands still for 5 s is borne: {waiting:?}");
+    assert!(waiting >= Duration::from_secs(5), "a 5 s stall must be tolerated: {waiting:?}");
     others_go_on(&nodes).await;
 }
 
 #[tokio::test]
-async fn a_node_may_not_open_streams_without_end() {
+async fn simplex_streams_per_peer_are_limited() {
     let nodes = cluster_of_three().await;
     let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let mut taken = Vec::new();
@@ -194,7 +198,7 @@ async fn a_node_may_not_open_streams_without_end() {
         taken.push(pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await);
     }
     let most = 6.0;
-    within(BOUND, "the older ones are ended", || streams(&nodes[0]) <= most).await;
+    within(BOUND, "the older streams are closed", || streams(&nodes[0]) <= most).await;
     for stream in &mut taken[..37] {
         timeout(BOUND, stream.ended()).await.unwrap();
     }
@@ -202,7 +206,7 @@ async fn a_node_may_not_open_streams_without_end() {
 }
 
 #[tokio::test]
-async fn of_streams_for_both_directions_a_node_keeps_one_and_its_true_owner_gets_it_back() {
+async fn one_duplex_stream_per_peer_is_kept() {
     let nodes = cluster_of_three().await;
     let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let hello = Hello { dialled: nodes[0].addr.to_string(), ..hello(CLUSTER, rogue, Intent::Link, true) };
@@ -220,7 +224,7 @@ async fn of_streams_for_both_directions_a_node_keeps_one_and_its_true_owner_gets
 }
 
 #[tokio::test]
-async fn absurd_probes_cost_nobody_its_place_and_one_that_cannot_be_read_ends_its_stream() {
+async fn extreme_probes_are_harmless_and_oversized_one_closes_stream() {
     let nodes = cluster_of_three().await;
     let (b, rogue) =
         (ask(nodes[1].addr, CLUSTER, Some(SECRET)).await, ask(nodes[2].addr, CLUSTER, Some(SECRET)).await);
@@ -239,7 +243,7 @@ async fn absurd_probes_cost_nobody_its_place_and_one_that_cannot_be_read_ends_it
 }
 
 #[tokio::test]
-async fn absurd_messages_of_a_node_without_end_leave_the_others_their_keys_and_their_memory() {
+async fn message_flood_does_not_affect_keys_or_memory() {
     let nodes = cluster_of_three().await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
@@ -270,10 +274,7 @@ async fn absurd_messages_of_a_node_without_end_leave_the_others_their_keys_and_t
             (kind::GOSSIP, vec![1; 100]),
         ];
         for (kind, message) in messages {
-            assert!(
-                stream.send(kind, &message).await,
-                "each message is dropped or taken, the stream goes on"
-            );
+            assert!(stream.send(kind, &message).await, "the stream must stay open");
         }
     }
     let unread = || {
@@ -281,7 +282,7 @@ async fn absurd_messages_of_a_node_without_end_leave_the_others_their_keys_and_t
         count("cluster_transport_stream_rx_packets_failed_total") >= 80.0
             && count("cluster_transport_rx_packets_failed_total") >= 80.0
     };
-    within(BOUND, "what makes no sense is counted", unread).await;
+    within(BOUND, "invalid messages are counted", unread).await;
     let known = nodes[0].metric("cluster_node_gossip_alive_peers").unwrap();
     assert!(known <= 4_097.0, "{known} nodes are remembered");
     others_go_on(&nodes).await;

@@ -45,7 +45,7 @@ async fn together(names: &[&str]) -> Vec<Node> {
         .zip(names)
         .map(|((listener, _), name)| Node::start_on(listener, name, &peers, |_| {}))
         .collect();
-    within(BOUND, "all see all", || all_see(&nodes, names)).await;
+    within(BOUND, "all nodes see each other", || all_see(&nodes, names)).await;
     nodes
 }
 
@@ -75,19 +75,19 @@ fn rejected(node: &Node, reason: &str) -> f64 {
 }
 
 #[tokio::test]
-async fn five_nodes_that_start_together_form_one_cluster_and_one_more_joins_it() {
+async fn five_nodes_form_cluster_and_sixth_joins() {
     let mut nodes = together(&["a", "b", "c", "d", "e"]).await;
     let seed = nodes[3].addr;
     nodes.push(Node::start("f", &[seed]).await);
-    within(BOUND, "all see f", || all_see(&nodes, &["a", "b", "c", "d", "e", "f"])).await;
+    within(BOUND, "all nodes see f", || all_see(&nodes, &["a", "b", "c", "d", "e", "f"])).await;
     let streams = || nodes[0].metric("cluster_transport_streams") == Some(10.0);
-    within(BOUND, "one stream to and one from each of five peers", streams).await;
+    within(BOUND, "streams are open in both directions to all five peers", streams).await;
     assert!(nodes[0].metric("cluster_transport_tx_packets_total").unwrap() > 0.0, "gossip runs");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(0.0));
 }
 
 #[tokio::test]
-async fn joining_is_told_step_by_step() {
+async fn join_events_report_each_step() {
     watch_for_standstills();
     let mut before = standstills();
     let mut told = told_while_joining().await;
@@ -102,7 +102,7 @@ async fn told_while_joining() -> (bool, Vec<JoinEvent>) {
     let seed = Node::start("a", &[]).await;
     seed.cluster.set_config_hash("same");
     let known = || seed.cluster.peers().iter().any(|peer| peer.config_hash == "same");
-    within(BOUND, "a has said its hash", known).await;
+    within(BOUND, "a has published its configuration hash", known).await;
     let node = Node::start("b", &[seed.addr]).await;
     node.cluster.set_config_hash("same");
     let mut events = node.cluster.join_events();
@@ -142,7 +142,7 @@ impl Dns for Names {
 }
 
 #[tokio::test]
-async fn a_cluster_is_found_by_name_and_a_name_that_fails_is_told_with_its_step() {
+async fn cluster_is_found_by_dns_and_failed_lookup_is_reported() {
     let seed = Node::start("a", &[]).await;
     let (listener, addr) = bind().await;
     let names = ["broken".to_owned(), format!("dns+cluster:{}", seed.addr.port())];
@@ -151,20 +151,20 @@ async fn a_cluster_is_found_by_name_and_a_name_that_fails_is_told_with_its_step(
     let (peer, cause, remedy) = failure(&node, Step::Dns).await;
     assert_eq!(peer, "broken");
     assert!(cause.contains("SERVFAIL") && remedy.contains("resolv.conf"), "{cause}: {remedy}");
-    within(BOUND, "b is in", || participants(&node.cluster) == ["a", "b"]).await;
+    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test]
-async fn a_killed_node_is_missed() {
+async fn killed_node_is_detected_as_lost() {
     let mut nodes = together(&["a", "b", "c"]).await;
     let dead = nodes.pop().unwrap();
     dead.kill();
-    within(BOUND, "c is missed", || all_see(&nodes, &["a", "b"])).await;
+    within(BOUND, "c is lost", || all_see(&nodes, &["a", "b"])).await;
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(1.0));
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_hands_everything_over_and_is_gone_at_once() {
+async fn leaving_node_hands_over_all_keys() {
     watch_for_standstills();
     let nodes = together(&["a", "b", "c"]).await;
     let keys: Vec<u64> = (0..60).collect();
@@ -172,7 +172,7 @@ async fn a_node_that_leaves_hands_everything_over_and_is_gone_at_once() {
         nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
     let all: Vec<_> = components.iter().collect();
     // The nodes that claimed first may briefly hold all keys.
-    within(BOUND, "each key has one owner, and a its share", || {
+    within(BOUND, "each key has one owner and a holds its share", || {
         each_held_once(&all, &keys) && !components[0].keys().is_empty()
     })
     .await;
@@ -182,20 +182,20 @@ async fn a_node_that_leaves_hands_everything_over_and_is_gone_at_once() {
     assert!(report.drained && report.keys_left == 0, "{report:?}");
     assert!(
         each_held_once(&all[1..], &keys) || standstills() > 0,
-        "the others have taken everything when leave returns"
+        "the other nodes must hold all keys when leave returns"
     );
-    within(BOUND, "the others have taken everything", || each_held_once(&all[1..], &keys)).await;
+    within(BOUND, "the other nodes hold all keys", || each_held_once(&all[1..], &keys)).await;
     within(BOUND, "a is gone", || all_see(&nodes[1..], &["b", "c"])).await;
     // After a long stall, a handover proceeds without the state.
     for key in moving.into_iter().filter(|_| standstills() == 0) {
         let got =
             components[1..].iter().find_map(|component| component.state.lock().states.get(&key).cloned());
-        assert_eq!(got, Some(Bytes::from(format!("state of {key}"))), "what was handed over arrived");
+        assert_eq!(got, Some(Bytes::from(format!("state of {key}"))), "the handover state must arrive");
     }
 }
 
 #[tokio::test]
-async fn of_three_nodes_exactly_one_holds_each_key_and_the_rest_take_a_dead_nodes_share() {
+async fn keys_have_one_owner_and_fail_over_after_crash() {
     let nodes = together(&["a", "b", "c"]).await;
     let keys: Vec<u64> = (0..100).collect();
     let components: Vec<_> =
@@ -208,25 +208,25 @@ async fn of_three_nodes_exactly_one_holds_each_key_and_the_rest_take_a_dead_node
     })
     .await;
     nodes[1].kill();
-    within(BOUND, "the share of b is taken", || each_held_once(&[all[0], all[2]], &keys)).await;
+    within(BOUND, "b's keys are taken over", || each_held_once(&[all[0], all[2]], &keys)).await;
 }
 
 #[tokio::test]
-async fn the_same_name_at_a_new_address_takes_its_place() {
+async fn same_name_at_new_address_replaces_old_process() {
     let mut nodes = together(&["a", "b", "c"]).await;
     let dead = nodes.pop().unwrap();
     dead.kill();
     let reborn = Node::start("c", &[nodes[0].addr]).await;
     let is_new =
         |node: &Node| node.cluster.peers().iter().any(|peer| peer.name == "c" && peer.addr == reborn.addr);
-    within(BOUND, "the new c is in", || {
+    within(BOUND, "the new c has joined", || {
         nodes.iter().all(&is_new) && participants(&reborn.cluster).len() == 3
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_node_of_another_cluster_is_refused_with_both_names() {
+async fn node_of_another_cluster_is_rejected_with_both_names() {
     let seed = Node::start("a", &[]).await;
     let stranger = Node::start_with("b", &[seed.addr], |config| config.cluster_name = "other".into()).await;
     let (peer, cause, remedy) = failure(&stranger, Step::Name).await;
@@ -237,13 +237,13 @@ async fn a_node_of_another_cluster_is_refused_with_both_names() {
     assert_eq!(
         names(&stranger.cluster, |peer| peer.state == State::Viewer),
         ["b"],
-        "it starts no cluster of its own"
+        "the node must not start its own cluster"
     );
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
 
 #[tokio::test]
-async fn a_node_with_another_key_or_none_is_refused_and_one_with_the_key_is_not() {
+async fn only_node_with_correct_key_is_admitted() {
     let good = "a key of the cluster, long enough";
     let seed = Node::start_with("a", &[], |config| config.key = key(good)).await;
     let wrong =
@@ -256,7 +256,7 @@ async fn a_node_with_another_key_or_none_is_refused_and_one_with_the_key_is_not(
     assert!(rejected(&seed, "key") >= 2.0);
 
     let node = Node::start_with("d", &[seed.addr], |config| config.key = key(good)).await;
-    within(BOUND, "d is in", || {
+    within(BOUND, "d has joined", || {
         participants(&seed.cluster) == ["a", "d"] && participants(&node.cluster) == ["a", "d"]
     })
     .await;
@@ -266,12 +266,12 @@ async fn a_node_with_another_key_or_none_is_refused_and_one_with_the_key_is_not(
     assert_eq!(
         seed.cluster.request("d", "sum", big).await,
         Ok(Bytes::from_static(b"600000")),
-        "frames pass with MACs"
+        "frames with MACs must be delivered"
     );
 }
 
 #[tokio::test]
-async fn an_advertised_address_that_leads_nowhere_is_refused_with_the_flag_to_set() {
+async fn unreachable_advertise_address_is_rejected_with_remedy() {
     let seed = Node::start("a", &[]).await;
     let nowhere = bind().await.1;
     let node = Node::start_with("b", &[seed.addr], |config| config.advertise_addr = nowhere).await;
@@ -282,7 +282,7 @@ async fn an_advertised_address_that_leads_nowhere_is_refused_with_the_flag_to_se
 }
 
 #[tokio::test]
-async fn a_port_that_is_no_cluster_endpoint_fails_as_such() {
+async fn non_cluster_port_fails_at_http_step() {
     let (listener, addr) = bind().await;
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
@@ -298,7 +298,7 @@ async fn a_port_that_is_no_cluster_endpoint_fails_as_such() {
 }
 
 #[tokio::test]
-async fn nodes_ask_each_other_within_bounds() {
+async fn requests_between_nodes_return_responses_and_errors() {
     let nodes = together(&["a", "b"]).await;
     nodes[1].cluster.on_request("targets", |body| async move { Ok(body) });
     nodes[1].cluster.on_request("fails", |_| async { Err("not now".to_owned()) });
@@ -353,7 +353,7 @@ async fn stranger(addr: SocketAddr, method: Method, content_type: &str, bytes: &
 const OURS: &str = "application/vnd.collector.cluster";
 
 #[tokio::test]
-async fn http1_on_the_path_gets_505_and_the_likely_cause() {
+async fn http1_request_gets_505_with_likely_cause() {
     let node = Node::start("a", &[]).await;
     let (status, body) = http1_status(node.addr, Method::POST).await;
     assert_eq!(status, StatusCode::HTTP_VERSION_NOT_SUPPORTED);
@@ -361,7 +361,7 @@ async fn http1_on_the_path_gets_505_and_the_likely_cause() {
 }
 
 #[tokio::test]
-async fn requests_that_are_no_streams_get_a_status_that_says_so() {
+async fn wrong_method_or_content_type_gets_error_status() {
     let node = Node::start("a", &[]).await;
     assert_eq!(stranger(node.addr, Method::GET, OURS, b"").await.0, StatusCode::METHOD_NOT_ALLOWED);
     assert_eq!(
@@ -371,7 +371,7 @@ async fn requests_that_are_no_streams_get_a_status_that_says_so() {
 }
 
 #[tokio::test]
-async fn garbage_and_oversized_frames_end_the_stream_are_counted_and_harm_nobody() {
+async fn garbage_and_oversized_frames_are_rejected_and_counted() {
     watch_for_standstills();
     let nodes = together(&["a", "b"]).await;
     let before = rejected(&nodes[0], "protocol");
@@ -380,10 +380,13 @@ async fn garbage_and_oversized_frames_end_the_stream_are_counted_and_harm_nobody
     {
         let (status, answer) = stranger(nodes[0].addr, Method::POST, OURS, bytes).await;
         assert_eq!(status, StatusCode::OK);
-        assert_eq!(answer.get(4), Some(&4), "a refusal comes back: {answer:?}");
+        assert_eq!(answer.get(4), Some(&4), "expected a rejection frame: {answer:?}");
     }
-    within(BOUND, "each is counted", || rejected(&nodes[0], "protocol") >= before + 4.0).await;
-    assert!(rejected(&nodes[0], "protocol") == before + 4.0 || standstills() > 0, "once each");
+    within(BOUND, "each violation is counted", || rejected(&nodes[0], "protocol") >= before + 4.0).await;
+    assert!(
+        rejected(&nodes[0], "protocol") == before + 4.0 || standstills() > 0,
+        "each violation must be counted once"
+    );
     assert!(all_see(&nodes, &["a", "b"]));
     assert!(
         nodes[0]
@@ -395,7 +398,7 @@ async fn garbage_and_oversized_frames_end_the_stream_are_counted_and_harm_nobody
 }
 
 #[tokio::test]
-async fn strangers_that_open_streams_and_say_nothing_keep_nobody_out() {
+async fn idle_unauthenticated_streams_do_not_block_joins() {
     let seed = Node::start("a", &[]).await;
     let mut silent = Vec::new();
     for _ in 0..100 {
@@ -411,5 +414,5 @@ async fn strangers_that_open_streams_and_say_nothing_keep_nobody_out() {
         silent.push((sender.send_request(request.body(body).unwrap()).await.unwrap(), sender));
     }
     let node = Node::start("b", &[seed.addr]).await;
-    within(BOUND, "b is in", || participants(&node.cluster) == ["a", "b"]).await;
+    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }

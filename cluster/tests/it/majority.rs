@@ -44,7 +44,7 @@ impl Cluster {
         cluster.until(15, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
         let complete =
             |cluster: &Self| (0..size).all(|index| cluster.node(index).metric(ELECTORS) == Some(size as f64));
-        cluster.until(10, "all are electors", complete).await;
+        cluster.until(10, "all nodes are voters", complete).await;
         cluster
     }
 
@@ -114,7 +114,10 @@ impl Cluster {
     async fn until(&self, seconds: u64, what: &str, condition: impl Fn(&Self) -> bool) -> Duration {
         let start = Instant::now();
         while !condition(self) {
-            assert!(start.elapsed() < Duration::from_secs(seconds), "not within {seconds} s: {what}");
+            assert!(
+                start.elapsed() < Duration::from_secs(seconds),
+                "timed out after {seconds} s waiting until {what}"
+            );
             self.check_no_key_has_two_owners();
             tokio::time::sleep(LOOK).await;
         }
@@ -135,30 +138,34 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_cluster_founds_its_electorate_and_works() {
+async fn new_cluster_creates_electorate_and_has_quorum() {
     let cluster = Cluster::of(3).await;
     cluster
-        .until(2, "all tell it", |cluster| {
+        .until(2, "all nodes report three voters and a quorum", |cluster| {
             (0..3).all(|index| cluster.node(index).metric(ELECTORS) == Some(3.0) && cluster.works(index))
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_of_five_stop_before_three_take_over_and_a_heal_unites_them() {
+async fn minority_stops_before_majority_takes_over_and_then_heals() {
     let cluster = Cluster::of(5).await;
     let before: Vec<_> = (0..5).map(|index| cluster.held(index)).collect();
     cluster.cut(&[0, 1], &[2, 3, 4]);
-    let stopped = cluster.until(6, "the two stop", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
-    assert!((2..5).all(|index| cluster.held(index) == before[index]), "nobody has taken over yet");
+    let stopped =
+        cluster.until(6, "the minority stops", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
+    assert!(
+        (2..5).all(|index| cluster.held(index) == before[index]),
+        "the majority must not have taken over yet"
+    );
     cluster
-        .until(11 - stopped.as_secs(), "the three take over", |cluster| {
+        .until(11 - stopped.as_secs(), "the majority takes over", |cluster| {
             (2..5).map(|index| cluster.held(index)).sum::<usize>() == 40
         })
         .await;
     assert!((2..5).all(|index| cluster.works(index)));
     cluster
-        .until(2, "the two say so", |cluster| {
+        .until(2, "the minority reports no quorum", |cluster| {
             (0..2).all(|index| cluster.node(index).metric(QUORUM) == Some(0.0))
         })
         .await;
@@ -167,27 +174,27 @@ async fn two_of_five_stop_before_three_take_over_and_a_heal_unites_them() {
     cluster.pass(60).await;
     cluster.heal();
     cluster
-        .until(10, "all work again", |cluster| {
+        .until(10, "all nodes work again", |cluster| {
             cluster.each_has_one_owner() && (0..5).all(|index| cluster.held(index) == before[index])
         })
         .await;
-    cluster.until(2, "and say so", |cluster| (0..5).all(|index| cluster.works(index))).await;
+    cluster.until(2, "all nodes report a quorum", |cluster| (0..5).all(|index| cluster.works(index))).await;
     assert_eq!(cluster.node(0).cluster.trouble(), None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_halves_none_works_until_they_meet() {
+async fn even_split_stops_both_sides_until_healed() {
     let cluster = Cluster::of(4).await;
     cluster.cut(&[0, 1], &[2, 3]);
-    cluster.until(6, "all stop", |cluster| (0..4).all(|index| cluster.held(index) == 0)).await;
+    cluster.until(6, "all nodes stop", |cluster| (0..4).all(|index| cluster.held(index) == 0)).await;
     cluster.pass(60).await;
     assert!((0..4).all(|index| cluster.held(index) == 0));
     cluster.heal();
-    cluster.until(10, "all work again", |cluster| cluster.each_has_one_owner()).await;
+    cluster.until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_that_heals_at_any_moment_never_makes_two_owners() {
+async fn partition_of_any_duration_never_causes_two_owners() {
     for seconds in [3, 5, 6, 8, 12] {
         let cluster = Cluster::of(3).await;
         cluster.cut(&[0], &[1, 2]);
@@ -199,13 +206,13 @@ async fn a_cut_that_heals_at_any_moment_never_makes_two_owners() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_while_the_cluster_forms_never_makes_two_owners() {
+async fn partition_during_startup_never_causes_two_owners() {
     for step in [0, 3, 6, 12, 18] {
         let mut cluster = Cluster::new();
         let peers: Vec<_> = (1..=4).map(addr).collect();
         (0..4).for_each(|index| cluster.start(index, &peers, majority));
         cluster
-            .until(15, "somebody holds", |cluster| {
+            .until(15, "some node holds keys", |cluster| {
                 cluster.components().iter().any(|component| !component.keys().is_empty())
             })
             .await;
@@ -218,7 +225,7 @@ async fn a_cut_while_the_cluster_forms_never_makes_two_owners() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_bad_link_changes_nothing() {
+async fn single_link_failure_changes_nothing() {
     let cluster = Cluster::of(3).await;
     cluster.cut(&[0], &[1]);
     for _ in 0..60 {
@@ -228,12 +235,12 @@ async fn one_bad_link_changes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crashes_do_not_shrink_the_electorate() {
+async fn crashes_do_not_shrink_electorate() {
     let mut cluster = Cluster::of(5).await;
     for index in [4, 3] {
         cluster.crash(index);
         let took = cluster.until(12, "the others take over", |cluster| cluster.each_has_one_owner()).await;
-        assert!(took < Duration::from_secs(5), "the process is gone for certain: {took:?}");
+        assert!(took < Duration::from_secs(5), "a refused connection must be detected quickly: {took:?}");
         cluster.pass(20).await;
     }
     assert_eq!(cluster.node(0).metric(ELECTORS), Some(5.0));
@@ -244,14 +251,18 @@ async fn crashes_do_not_shrink_the_electorate() {
     // A restarted voter has lost its state, so it cannot restore the majority alone.
     cluster.start(2, &[addr(1), addr(2)], majority);
     cluster.pass(60).await;
-    assert!(!cluster.works(0), "it may have sworn to the two that are gone: by itself it makes no majority");
+    assert!(
+        !cluster.works(0),
+        "the restarted voter may have promised a ballot to the crashed nodes, so it must not restore the \
+         majority alone"
+    );
     cluster.start(3, &[addr(1), addr(2)], majority);
     cluster.start(4, &[addr(1), addr(2)], majority);
-    cluster.until(12, "all are there again", |cluster| cluster.each_has_one_owner()).await;
+    cluster.until(12, "all nodes have returned", |cluster| cluster.each_has_one_owner()).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn planned_leaves_shrink_it_down_to_one_without_a_rest() {
+async fn graceful_leaves_shrink_electorate_without_interruption() {
     let mut cluster = Cluster::of(5).await;
     for index in [4, 0, 3, 1] {
         cluster.leave(index).await;
@@ -265,18 +276,18 @@ async fn planned_leaves_shrink_it_down_to_one_without_a_rest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn three_grow_to_six_and_shrink_again_all_at_once() {
+async fn cluster_grows_to_six_and_shrinks_to_two_at_once() {
     let mut cluster = Cluster::of(3).await;
     for index in 3..6 {
         cluster.start(index, &[addr(1)], majority);
     }
     cluster
-        .until(5, "six share", |cluster| {
+        .until(5, "six nodes share the keys", |cluster| {
             cluster.each_has_one_owner() && (0..6).all(|index| cluster.held(index) > 0)
         })
         .await;
     cluster
-        .until(20, "six are electors", |cluster| {
+        .until(20, "six nodes are voters", |cluster| {
             (0..6).all(|index| cluster.node(index).metric(ELECTORS) == Some(6.0))
         })
         .await;
@@ -295,28 +306,30 @@ async fn three_grow_to_six_and_shrink_again_all_at_once() {
     }
     assert!(start.elapsed() < Duration::from_secs(12), "{:?}", start.elapsed());
     for _ in 0..20 {
-        cluster.until(1, "two hold all", |cluster| cluster.each_has_one_owner()).await;
+        cluster.until(1, "two nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
         cluster.pass(1).await;
     }
     assert_eq!(cluster.node(1).metric(ELECTORS), Some(2.0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rolling_restart_rests_nothing() {
+async fn rolling_restart_causes_no_interruption() {
     let mut cluster = Cluster::of(3).await;
     for index in [0, 1, 2, 0] {
         cluster.leave(index).await;
-        cluster.until(1, "the others hold all", |cluster| cluster.each_has_one_owner()).await;
+        cluster.until(1, "the other nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
         let peers: Vec<_> = (1..=3).map(addr).collect();
         cluster.start(index, &peers, majority);
         cluster
-            .until(5, "it works again", |cluster| cluster.held(index) > 0 && cluster.each_has_one_owner())
+            .until(5, "the restarted node holds keys", |cluster| {
+                cluster.held(index) > 0 && cluster.each_has_one_owner()
+            })
             .await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_policy_is_rolled_out_node_by_node_and_back() {
+async fn policy_rolls_out_and_back_node_by_node() {
     let mut cluster = Cluster::new();
     let peers: Vec<_> = (1..=3).map(addr).collect();
     (0..3).for_each(|index| cluster.start(index, &peers, |_| {}));
@@ -328,10 +341,14 @@ async fn the_policy_is_rolled_out_node_by_node_and_back() {
         );
         cluster.leave(index).await;
         cluster.start(index, &peers, majority);
-        cluster.until(5, "it works", |cluster| cluster.held(index) > 0 && cluster.each_has_one_owner()).await;
+        cluster
+            .until(5, "the restarted node holds keys", |cluster| {
+                cluster.held(index) > 0 && cluster.each_has_one_owner()
+            })
+            .await;
         let mixed = if index == 2 { 0.0 } else { 1.0 };
         cluster
-            .until(2, "it sees who has which", |cluster| {
+            .until(2, "the node reports whether policies are mixed", |cluster| {
                 cluster.node(index).metric("collector_cluster_policy_mixed") == Some(mixed)
             })
             .await;
@@ -342,20 +359,24 @@ async fn the_policy_is_rolled_out_node_by_node_and_back() {
         })
         .await;
     cluster.cut(&[0], &[1, 2]);
-    cluster.until(6, "it stops", |cluster| cluster.held(0) == 0).await;
+    cluster.until(6, "the isolated node stops", |cluster| cluster.held(0) == 0).await;
     cluster.heal();
-    cluster.until(10, "all work again", |cluster| cluster.each_has_one_owner()).await;
+    cluster.until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
     cluster.pass(10).await;
     cluster.leave(0).await;
     cluster.start(0, &peers, |_| {});
-    cluster.until(5, "it works", |cluster| cluster.held(0) > 0 && cluster.each_has_one_owner()).await;
+    cluster
+        .until(5, "the restarted node holds keys", |cluster| {
+            cluster.held(0) > 0 && cluster.each_has_one_owner()
+        })
+        .await;
     cluster.cut(&[0], &[1, 2]);
     tokio::time::sleep(Duration::from_secs(15)).await;
-    assert_eq!(cluster.held(0), 40, "`both` again");
+    assert_eq!(cluster.held(0), 40, "`both` must be in force again");
 }
 
 #[tokio::test(start_paused = true)]
-async fn electors_that_are_gone_for_long_are_given_up() {
+async fn absent_voters_are_removed_after_forget_after() {
     let change = |config: &mut Config| {
         majority(config);
         config.forget_after = Duration::from_secs(900);
@@ -365,7 +386,7 @@ async fn electors_that_are_gone_for_long_are_given_up() {
     tokio::time::sleep(Duration::from_secs(850)).await;
     assert_eq!(cluster.node(0).metric(ELECTORS), Some(3.0));
     cluster
-        .until(80, "two are left", |cluster| {
+        .until(80, "two voters remain", |cluster| {
             (0..2).all(|index| cluster.node(index).metric(ELECTORS) == Some(2.0))
         })
         .await;
@@ -373,7 +394,7 @@ async fn electors_that_are_gone_for_long_are_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_at_a_new_address_waits_until_the_silent_old_process_is_given_up() {
+async fn name_at_new_address_waits_for_agreed_loss_of_old_process() {
     let mut cluster = Cluster::of(3).await;
     cluster.cut(&[2], &[0, 1, 8]);
     let (old, component) = cluster.nodes[2].take().unwrap();
@@ -386,7 +407,7 @@ async fn a_name_at_a_new_address_waits_until_the_silent_old_process_is_given_up(
         let held = component.keys();
         assert!(
             cluster.components().iter().all(|other| other.keys().iter().all(|key| !held.contains(key))),
-            "two owners"
+            "a key has two owners"
         );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -397,7 +418,7 @@ async fn a_name_at_a_new_address_waits_until_the_silent_old_process_is_given_up(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_minority_that_starts_again_founds_nothing() {
+async fn restarted_minority_creates_no_electorate() {
     let mut cluster = Cluster::of(5).await;
     cluster.cut(&[0, 1], &[2, 3, 4]);
     cluster.pass(15).await;
@@ -410,7 +431,7 @@ async fn a_minority_that_starts_again_founds_nothing() {
     assert_eq!(cluster.held(0) + cluster.held(1), 0);
     cluster.heal();
     cluster
-        .until(10, "all work", |cluster| {
+        .until(10, "all nodes work", |cluster| {
             cluster.each_has_one_owner() && cluster.held(0) > 0 && cluster.held(1) > 0
         })
         .await;

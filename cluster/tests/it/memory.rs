@@ -25,7 +25,7 @@ fn all_see(nodes: &[MemoryNode], expected: &[&str]) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_start_together_form_one_cluster() {
+async fn nodes_started_together_form_one_cluster() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 5).await;
@@ -36,18 +36,20 @@ async fn nodes_that_start_together_form_one_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_only_peer_is_silent_begins_alone_after_a_minute() {
+async fn node_with_silent_peer_starts_alone_after_a_minute() {
     let network = Network::new();
     let clock = clock();
     network.stall(addr(2));
     let node = MemoryNode::start(&network, &clock, "a", addr(1), &[addr(1), addr(2)]);
-    let took = within(Duration::from_secs(65), "it begins", || participants(&node.cluster) == ["a"]).await;
-    assert!(took >= Duration::from_secs(60), "the silent one may hide a cluster: {took:?}");
+    let took =
+        within(Duration::from_secs(65), "the node starts a cluster", || participants(&node.cluster) == ["a"])
+            .await;
+    assert!(took >= Duration::from_secs(60), "the silent address may hide a cluster: {took:?}");
     assert_eq!(node.metric("cluster_ready_for_traffic"), Some(1.0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn halves_that_began_apart_become_one_cluster_as_soon_as_they_reach_each_other() {
+async fn separately_started_clusters_merge_when_reachable() {
     for rejoin in [60, 0] {
         let network = Network::new();
         let clock = clock();
@@ -61,13 +63,13 @@ async fn halves_that_began_apart_become_one_cluster_as_soon_as_they_reach_each_o
         let nodes = [start("a", 1), start("b", 2)];
         let keys: Vec<u64> = (0..20).collect();
         let components = nodes.each_ref().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000));
-        within(Duration::from_secs(70), "each works alone", || {
+        within(Duration::from_secs(70), "each node works alone", || {
             components.iter().all(|component| component.keys() == keys)
         })
         .await;
         tokio::time::sleep(Duration::from_secs(300)).await;
         network.heal(addr(1), addr(2));
-        within(Duration::from_secs(20), "they are one cluster", || {
+        within(Duration::from_secs(20), "the nodes form one cluster", || {
             all_see(&nodes, &["a", "b"]) && each_held_once(&components.each_ref(), &keys)
         })
         .await;
@@ -75,7 +77,7 @@ async fn halves_that_began_apart_become_one_cluster_as_soon_as_they_reach_each_o
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_with_another_key_than_its_cluster_never_begins_alone() {
+async fn node_with_wrong_key_never_starts_alone() {
     let network = Network::new();
     let clock = clock();
     let start = |name, last, key: &str| {
@@ -91,31 +93,37 @@ async fn a_node_with_another_key_than_its_cluster_never_begins_alone() {
     assert_eq!(names(&second.cluster, |peer| peer.state == State::Viewer), ["b"]);
     assert!(
         second.cluster.trouble().is_some_and(|trouble| trouble.contains("step key")),
-        "it is still said why"
+        "the cause must still be reported"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_second_process_of_a_name_begins_alone_once_the_first_is_gone() {
+async fn duplicate_name_starts_alone_after_first_process_leaves() {
     let network = Network::new();
     let clock = clock();
     let both = [addr(1), addr(2)];
     let first = MemoryNode::start(&network, &clock, "same", addr(1), &both);
-    within(Duration::from_secs(10), "the first works", || participants(&first.cluster) == ["same"]).await;
+    within(Duration::from_secs(10), "the first process works", || participants(&first.cluster) == ["same"])
+        .await;
     let second = MemoryNode::start(&network, &clock, "same", addr(2), &both);
     tokio::time::sleep(Duration::from_secs(300)).await;
-    assert_eq!(names(&second.cluster, |peer| peer.state == State::Viewer), ["same"], "while the first lives");
+    assert_eq!(
+        names(&second.cluster, |peer| peer.state == State::Viewer),
+        ["same"],
+        "the second process must be a viewer while the first is alive"
+    );
     first.cluster.leave(Duration::from_secs(5)).await;
     first.crash();
-    within(Duration::from_secs(9), "the second works", || participants(&second.cluster) == ["same"]).await;
-    within(Duration::from_secs(2), "and says so", || {
+    within(Duration::from_secs(9), "the second process works", || participants(&second.cluster) == ["same"])
+        .await;
+    within(Duration::from_secs(2), "the name conflict is cleared", || {
         second.metric("collector_cluster_name_conflict") == Some(0.0)
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_crashed_is_listed_as_lost_until_it_is_back_and_one_that_left_is_not() {
+async fn crashed_node_is_listed_as_lost_until_it_returns() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -128,28 +136,31 @@ async fn a_node_that_crashed_is_listed_as_lost_until_it_is_back_and_one_that_lef
     assert!(nodes[0].cluster.lost_nodes()[0].ago >= Duration::from_secs(3_000));
     nodes[2].cluster.leave(Duration::from_secs(5)).await;
     let _reborn = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(1)]);
-    within(Duration::from_secs(3), "nobody is lost any more", || lost(&nodes[0]).is_empty()).await;
+    within(Duration::from_secs(3), "no node is lost", || lost(&nodes[0]).is_empty()).await;
     nodes[0].cluster.leave(Duration::from_secs(5)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_peers_are_all_off_starts_a_cluster_after_the_grace_and_others_join_it() {
+async fn node_with_stopped_peers_starts_cluster_after_grace() {
     let network = Network::new();
     let clock = clock();
     let peers = [addr(1), addr(2), addr(3)];
     let first = MemoryNode::start(&network, &clock, "a", addr(1), &peers);
-    let took =
-        within(Duration::from_secs(10), "it starts a cluster", || participants(&first.cluster) == ["a"])
-            .await;
-    assert!(took >= Duration::from_secs(5), "others get the time to appear: {took:?}");
+    let took = within(Duration::from_secs(10), "the node starts a cluster", || {
+        participants(&first.cluster) == ["a"]
+    })
+    .await;
+    assert!(took >= Duration::from_secs(5), "the node must give peers time to appear: {took:?}");
     let second = MemoryNode::start(&network, &clock, "b", addr(2), &peers);
-    let took =
-        within(Duration::from_secs(2), "it joins", || participants(&second.cluster) == ["a", "b"]).await;
-    assert!(took < Duration::from_secs(1), "a running cluster is joined at once: {took:?}");
+    let took = within(Duration::from_secs(2), "the second node joins", || {
+        participants(&second.cluster) == ["a", "b"]
+    })
+    .await;
+    assert!(took < Duration::from_secs(1), "a running cluster must be joined immediately: {took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_dials_nobody_before_its_configuration_runs() {
+async fn node_does_not_dial_before_configuration_is_loaded() {
     let network = Network::new();
     let clock = clock();
     let seed = MemoryNode::start(&network, &clock, "a", addr(1), &[]);
@@ -157,16 +168,16 @@ async fn a_node_dials_nobody_before_its_configuration_runs() {
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(names(&seed.cluster, |_| true), ["a"]);
     node.cluster.participate();
-    within(Duration::from_secs(2), "it joins", || participants(&seed.cluster) == ["a", "b"]).await;
+    within(Duration::from_secs(2), "the node joins", || participants(&seed.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_found_this_node_before_its_configuration_ran_is_accounted_for() {
+async fn peer_that_connected_before_configuration_is_accounted_for() {
     let network = Network::new();
     let clock = clock();
     let late = MemoryNode::start_idle(&network, &clock, "b", addr(2), &[addr(1), addr(2)], |_| {});
     let early = MemoryNode::start(&network, &clock, "a", addr(1), &[addr(1), addr(2)]);
-    within(Duration::from_secs(5), "they have met", || {
+    within(Duration::from_secs(5), "the nodes see each other", || {
         [&early, &late].iter().all(|node| node.cluster.peers().len() == 2)
     })
     .await;
@@ -177,12 +188,13 @@ async fn a_peer_that_found_this_node_before_its_configuration_ran_is_accounted_f
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_the_cluster_finds_first_tells_whom_it_reached_too() {
+async fn node_found_by_cluster_emits_reached_before_ring() {
     let network = Network::new();
     let clock = clock();
     let soon = |config: &mut cluster::Config| config.rejoin_interval = Duration::from_secs(10);
     let finder = MemoryNode::start_with(&network, &clock, "a", addr(1), &[addr(2)], soon);
-    within(Duration::from_secs(10), "it starts a cluster", || participants(&finder.cluster) == ["a"]).await;
+    within(Duration::from_secs(10), "the node starts a cluster", || participants(&finder.cluster) == ["a"])
+        .await;
     network.stall(addr(9));
     let found = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(9)]);
     let mut events = found.cluster.join_events();
@@ -200,28 +212,30 @@ async fn a_node_that_the_cluster_finds_first_tells_whom_it_reached_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_is_seen_by_all_within_a_second() {
+async fn crash_is_detected_by_all_within_a_second() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 5).await;
     let dead = nodes.remove(2);
     dead.crash();
-    let took = within(Duration::from_secs(2), "all miss c", || all_see(&nodes, &["a", "b", "d", "e"])).await;
+    let took =
+        within(Duration::from_secs(2), "all nodes have lost c", || all_see(&nodes, &["a", "b", "d", "e"]))
+            .await;
     assert!(took < Duration::from_secs(1), "{took:?}");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(1.0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_two_nodes_one_witness_is_enough() {
+async fn two_node_cluster_needs_no_witness() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
     nodes[1].crash();
-    within(Duration::from_secs(1), "a misses b", || participants(&nodes[0].cluster) == ["a"]).await;
+    within(Duration::from_secs(1), "a has lost b", || participants(&nodes[0].cluster) == ["a"]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stands_still_for_five_seconds_is_never_missed() {
+async fn five_second_stall_is_not_a_loss() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -243,12 +257,12 @@ async fn a_node_that_stands_still_for_five_seconds_is_never_missed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_node_is_missed_within_ten_seconds_and_comes_back_when_it_speaks() {
+async fn silent_node_is_lost_within_ten_seconds_and_returns() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     network.stall(addr(2));
-    within(Duration::from_secs(10), "b is missed", || {
+    within(Duration::from_secs(10), "b is lost", || {
         participants(&nodes[0].cluster) == ["a", "c"] && participants(&nodes[2].cluster) == ["a", "c"]
     })
     .await;
@@ -257,7 +271,7 @@ async fn a_silent_node_is_missed_within_ten_seconds_and_comes_back_when_it_speak
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_stream_is_opened_again_and_nobody_is_missed() {
+async fn broken_stream_is_reopened_without_a_loss() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -268,23 +282,23 @@ async fn a_broken_stream_is_opened_again_and_nobody_is_missed() {
     }
     let answer = || async { nodes[0].cluster.request("b", "none", bytes::Bytes::new()).await };
     let error = answer().await.unwrap_err();
-    assert!(error.to_string().contains("no questions of kind"), "the stream works: {error}");
+    assert!(error.to_string().contains("no handler for requests of kind"), "the stream must work: {error}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_between_two_of_three_is_bridged_by_gossip() {
+async fn gossip_bridges_a_failed_link() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     network.cut(addr(1), addr(2));
     for _ in 0..60 {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        assert!(all_see(&nodes, &["a", "b", "c"]), "c tells a and b that the other lives");
+        assert!(all_see(&nodes, &["a", "b", "c"]), "c must relay the heartbeats of a and b");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn both_sides_of_a_partition_work_on_and_meet_again() {
+async fn partitioned_sides_keep_working_and_merge() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 4).await;
@@ -304,35 +318,36 @@ async fn both_sides_of_a_partition_work_on_and_meet_again() {
     for (one, other) in sides {
         network.heal(addr(one), addr(other));
     }
-    within(Duration::from_secs(10), "they meet and each key has one owner again", || {
+    within(Duration::from_secs(10), "the sides merge and each key has one owner again", || {
         all_see(&nodes, &NAMES[..4]) && each_held_once(&all, &keys)
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_goodbye_is_seen_by_all_at_once_and_is_no_loss() {
+async fn graceful_leave_is_seen_immediately_and_is_not_a_loss() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 4).await;
     let leaver = nodes.remove(0);
     let report = leaver.cluster.leave(Duration::from_secs(30)).await;
     assert!(report.drained);
-    within(Duration::from_millis(200), "all have heard it", || all_see(&nodes, &["b", "c", "d"])).await;
+    within(Duration::from_millis(200), "all nodes have seen the leave", || all_see(&nodes, &["b", "c", "d"]))
+        .await;
     leaver.crash();
     tokio::time::sleep(Duration::from_secs(20)).await;
-    assert!(all_see(&nodes, &["b", "c", "d"]), "gossip does not bring it back");
+    assert!(all_see(&nodes, &["b", "c", "d"]), "gossip must not revive the node");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(0.0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_same_name_from_a_new_address_takes_its_place_at_once() {
+async fn same_name_at_new_address_replaces_old_process() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     nodes[2].crash();
     let reborn = MemoryNode::start(&network, &clock, "c", addr(9), &[addr(1), addr(2)]);
-    within(Duration::from_secs(3), "the new c is in", || {
+    within(Duration::from_secs(3), "the new c has joined", || {
         [&nodes[0], &nodes[1], &reborn].iter().all(|node| {
             participants(&node.cluster) == ["a", "b", "c"]
                 && node.cluster.peers().iter().any(|peer| peer.name == "c" && peer.addr == addr(9))
@@ -342,21 +357,21 @@ async fn the_same_name_from_a_new_address_takes_its_place_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_same_name_is_taken_back_although_the_clock_went_back() {
+async fn name_is_reclaimed_after_clock_goes_back() {
     let network = Network::new();
     let cluster_clock = clock();
     let nodes = cluster(&network, &cluster_clock, 2).await;
     nodes[1].crash();
     let yesterday = Clock::virtual_from(Duration::from_secs(1_600_000_000));
     let reborn = MemoryNode::start(&network, &yesterday, "b", addr(2), &[addr(1)]);
-    within(Duration::from_secs(5), "b is in again", || {
+    within(Duration::from_secs(5), "b has rejoined", || {
         participants(&nodes[0].cluster) == ["a", "b"] && participants(&reborn.cluster) == ["a", "b"]
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_second_live_process_of_a_name_stays_a_viewer_and_says_why_until_the_first_goes() {
+async fn duplicate_name_stays_viewer_until_first_process_is_gone() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
@@ -382,7 +397,7 @@ async fn a_second_live_process_of_a_name_stays_a_viewer_and_says_why_until_the_f
             > 0.0
     );
     nodes[1].crash();
-    within(Duration::from_secs(6), "the twin takes the name", || {
+    within(Duration::from_secs(6), "the second process takes the name", || {
         participants(&twin.cluster) == ["a", "b"] && participants(&nodes[0].cluster) == ["a", "b"]
     })
     .await;
@@ -390,7 +405,7 @@ async fn a_second_live_process_of_a_name_stays_a_viewer_and_says_why_until_the_f
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_second_process_of_a_name_does_not_get_in_by_the_address_of_a_lost_node() {
+async fn duplicate_name_cannot_join_via_address_of_lost_node() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -404,7 +419,7 @@ async fn a_second_process_of_a_name_does_not_get_in_by_the_address_of_a_lost_nod
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_cluster_waits_for_its_size_and_a_running_one_never_stops() {
+async fn minimum_size_delays_only_a_new_cluster() {
     let network = Network::new();
     let clock = clock();
     let peers = [addr(1), addr(2)];
@@ -421,12 +436,12 @@ async fn a_new_cluster_waits_for_its_size_and_a_running_one_never_stops() {
     let other = Component::claim(&second.cluster, "scrape", &[1, 2, 3], 1_000);
     within(Duration::from_secs(10), "both work", || each_held_once(&[&component, &other], &[1, 2, 3])).await;
     second.crash();
-    within(Duration::from_secs(10), "a takes all", || component.keys() == [1, 2, 3]).await;
+    within(Duration::from_secs(10), "a holds all keys", || component.keys() == [1, 2, 3]).await;
     assert_eq!(first.metric("cluster_ready_for_traffic"), Some(1.0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_below_its_size_begins_after_the_wait_timeout() {
+async fn undersized_cluster_starts_after_wait_timeout() {
     let network = Network::new();
     let clock = clock();
     let node = MemoryNode::start_with(&network, &clock, "a", addr(1), &[], |config| {
@@ -436,11 +451,11 @@ async fn a_cluster_below_its_size_begins_after_the_wait_timeout() {
     let component = Component::claim(&node.cluster, "scrape", &[1], 1_000);
     tokio::time::sleep(Duration::from_secs(19)).await;
     assert_eq!(component.keys(), [0; 0]);
-    within(Duration::from_secs(3), "it begins", || component.keys() == [1]).await;
+    within(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_viewer_owns_nothing_until_it_participates() {
+async fn viewer_owns_nothing_until_it_participates() {
     let network = Network::new();
     let clock = clock();
     let config = crate::harness::config("a", addr(1), &[]);
@@ -451,11 +466,11 @@ async fn a_viewer_owns_nothing_until_it_participates() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(component.keys(), [0; 0]);
     node.participate();
-    within(Duration::from_secs(3), "it begins", || component.keys() == [1]).await;
+    within(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_was_late_stops_scraping_synchronises_and_goes_on() {
+async fn stalled_cluster_fences_resyncs_and_resumes() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -469,14 +484,14 @@ async fn a_cluster_that_was_late_stops_scraping_synchronises_and_goes_on() {
     tokio::time::advance(Duration::from_secs(4)).await;
     assert!(
         before.iter().all(|lease| !lease.begin(u64::MAX - 1)),
-        "no slot begins before the node has looked around"
+        "no slot may begin before the node has synchronized"
     );
     within(Duration::from_secs(10), "each key has one owner again", || each_held_once(&all, &keys)).await;
-    assert!(before.iter().all(|lease| !lease.is_held()), "with new leases");
+    assert!(before.iter().all(|lease| !lease.is_held()), "the old leases must be closed");
     assert_eq!(nodes[0].metric("collector_cluster_fences_total"), Some(1.0));
     let fenced =
         components[0].state.lock().stops.iter().filter(|(_, why)| *why == cluster::Stopping::Fenced).count();
-    assert!(fenced > 0, "the component was told");
+    assert!(fenced > 0, "the component must receive stop events");
 
     fn leases(component: &Component) -> Vec<cluster::Lease> {
         component.state.lock().leases.values().map(|(lease, _)| lease.clone()).collect()
@@ -484,25 +499,23 @@ async fn a_cluster_that_was_late_stops_scraping_synchronises_and_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_alone_leaves_at_once_with_what_it_holds() {
+async fn single_node_leaves_immediately_with_its_keys() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 1).await;
     let component = Component::claim(&nodes[0].cluster, "scrape", &[1, 2], 1_000);
-    within(Duration::from_secs(5), "it holds all", || component.keys() == [1, 2]).await;
+    within(Duration::from_secs(5), "the node holds all keys", || component.keys() == [1, 2]).await;
     let start = tokio::time::Instant::now();
     let report = nodes[0].cluster.leave(Duration::from_secs(60)).await;
-    assert!(start.elapsed() < Duration::from_secs(1), "nobody is there to wait for: {:?}", start.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(1), "a single node must not wait: {:?}", start.elapsed());
     assert_eq!((report.drained, report.keys_left), (true, 2));
-    within(Duration::from_secs(1), "no slot begins any more", || component.keys().is_empty()).await;
-    within(Duration::from_secs(1), "the component is told that the node is gone", || {
-        component.state.lock().ended
-    })
-    .await;
+    within(Duration::from_secs(1), "all leases are closed", || component.keys().is_empty()).await;
+    within(Duration::from_secs(1), "the component's event stream ends", || component.state.lock().ended)
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_two_clusters_meet_the_later_process_of_a_name_keeps_it_and_the_other_stops_scraping() {
+async fn newer_process_keeps_name_when_clusters_merge() {
     let network = Network::new();
     let clock = clock();
     let older = MemoryNode::start(&network, &clock, "b", addr(2), &[]);
@@ -510,23 +523,27 @@ async fn when_two_clusters_meet_the_later_process_of_a_name_keeps_it_and_the_oth
     within(Duration::from_secs(5), "the older b scrapes", || component.keys() == [1, 2, 3]).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let newer = MemoryNode::start(&network, &clock, "b", addr(4), &[]);
-    within(Duration::from_secs(5), "another cluster", || participants(&newer.cluster) == ["b"]).await;
+    within(Duration::from_secs(5), "the newer b starts another cluster", || {
+        participants(&newer.cluster) == ["b"]
+    })
+    .await;
 
     // A node that meets the newer process first rejects the older one once they are in contact.
     network.cut(addr(2), addr(5));
     let bridge = MemoryNode::start(&network, &clock, "y", addr(5), &[addr(4)]);
-    within(Duration::from_secs(5), "y joins the newer", || participants(&bridge.cluster) == ["b", "y"]).await;
+    within(Duration::from_secs(5), "y joins the newer b", || participants(&bridge.cluster) == ["b", "y"])
+        .await;
     network.heal(addr(2), addr(5));
     let third = MemoryNode::start(&network, &clock, "z", addr(6), &[addr(2), addr(5)]);
-    within(Duration::from_secs(20), "the older b gives way", || component.keys().is_empty()).await;
+    within(Duration::from_secs(20), "the older b releases its keys", || component.keys().is_empty()).await;
     for node in [&newer, &bridge, &third] {
-        within(Duration::from_secs(20), "the newer b is the one", || {
+        within(Duration::from_secs(20), "the newer b has the name", || {
             participants(&node.cluster) == ["b", "y", "z"]
                 && node.cluster.peers().iter().any(|peer| peer.name == "b" && peer.addr == addr(4))
         })
         .await;
     }
-    within(Duration::from_secs(1), "the older b says so", || {
+    within(Duration::from_secs(1), "the older b reports the conflict", || {
         older.metric("collector_cluster_name_conflict") == Some(1.0)
             && names(&older.cluster, |peer| peer.is_self && peer.state == State::Viewer) == ["b"]
     })
@@ -534,7 +551,7 @@ async fn when_two_clusters_meet_the_later_process_of_a_name_keeps_it_and_the_oth
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_discover_other_keys_for_two_minutes_are_noticed_by_all_and_nothing_else_happens() {
+async fn target_set_mismatch_is_reported_after_two_minutes() {
     const MISMATCH: &str = "collector_cluster_target_set_mismatch";
     let network = Network::new();
     let clock = clock();
@@ -564,9 +581,9 @@ async fn nodes_that_discover_other_keys_for_two_minutes_are_noticed_by_all_and_n
     let shown: Vec<_> =
         NAMES[..3].iter().map(|name| (peer(0, name).keys, peer(0, name).keys_differ)).collect();
     assert_eq!(shown, [(Some(49), false), (Some(49), false), (Some(38), true)]);
-    assert!(peer(2, "a").keys_differ && !peer(2, "c").keys_differ, "to c, the others differ");
+    assert!(peer(2, "a").keys_differ && !peer(2, "c").keys_differ, "c must see the other nodes as differing");
     nodes[2].cluster.set_config_hash("def");
-    within(Duration::from_secs(3), "another configuration may have other targets", || {
+    within(Duration::from_secs(3), "a different configuration clears the mismatch", || {
         mismatches() == [0.0; 3]
     })
     .await;
@@ -574,16 +591,16 @@ async fn nodes_that_discover_other_keys_for_two_minutes_are_noticed_by_all_and_n
     tokio::time::sleep(Duration::from_secs(125)).await;
     assert_eq!(mismatches(), [1.0, 1.0, 2.0]);
     set(&claims[2], 0..49);
-    within(Duration::from_secs(12), "they agree", || mismatches() == [0.0; 3]).await;
+    within(Duration::from_secs(12), "the target sets match", || mismatches() == [0.0; 3]).await;
     assert!(!peer(0, "c").keys_differ);
     assert!(
         tokio::time::timeout(Duration::from_secs(5), claims[0].next_event()).await.is_ok(),
-        "and all the time they shared the keys"
+        "the nodes must have kept sharing the keys"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_is_off_shows_at_both_ends_and_one_that_agrees_does_not() {
+async fn clock_skew_is_reported_on_both_nodes() {
     let network = Network::new();
     let ahead = Clock::virtual_from(Duration::from_millis(1_700_000_003_000));
     let peers = [addr(1), addr(2), addr(3)];
@@ -617,11 +634,12 @@ async fn a_clock_that_is_off_shows_at_both_ends_and_one_that_agrees_does_not() {
     );
 
     nodes[1].crash();
-    within(Duration::from_secs(20), "a lost node shows no more", || skew(&nodes[0], "b").is_none()).await;
+    within(Duration::from_secs(20), "the lost node's series is removed", || skew(&nodes[0], "b").is_none())
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_lacks_a_stream_to_another_says_that_it_is_not_well() {
+async fn missing_stream_raises_health_score() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
@@ -631,5 +649,5 @@ async fn a_node_that_lacks_a_stream_to_another_says_that_it_is_not_well() {
     network.reset(addr(1), addr(2));
     within(Duration::from_secs(5), "the missing stream counts", || score() == 1.0).await;
     network.heal(addr(1), addr(2));
-    within(Duration::from_secs(10), "it is open again", || score() == 0.0).await;
+    within(Duration::from_secs(10), "the stream is open again", || score() == 0.0).await;
 }

@@ -48,7 +48,7 @@ fn discovered(node: MemoryNode, weight: fn(u64) -> u64) -> Running {
 async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<Running> {
     let peers: Vec<_> = (1..=size).map(memory_addr).collect();
     let nodes: Vec<_> = (0..size).map(|index| running(network, clock, index, &peers)).collect();
-    within(Duration::from_secs(20), "all see all", || {
+    within(Duration::from_secs(20), "all nodes see each other", || {
         nodes.iter().all(|running| participants(&running.node.cluster).len() == usize::from(size))
     })
     .await;
@@ -79,41 +79,44 @@ fn epochs(nodes: &[Running]) -> BTreeSet<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_first_node_writes_a_table_that_evens_out_the_load_and_all_go_by_it() {
+async fn first_node_writes_balancing_table_that_all_use() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 4).await;
     within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
-    within(BALANCED, "all have the same table", || epochs(&nodes).len() == 1 && !epochs(&nodes).contains(&0))
-        .await;
+    within(BALANCED, "all nodes have the same table", || {
+        epochs(&nodes).len() == 1 && !epochs(&nodes).contains(&0)
+    })
+    .await;
     let knows =
         |each: &Running| (1.0..=1.25).contains(&each.node.metric("collector_cluster_load_ratio").unwrap());
-    within(BALANCED, "each node knows how the loads compare", || nodes.iter().all(knows)).await;
+    within(BALANCED, "each node reports the load ratio", || nodes.iter().all(knows)).await;
     let bases: BTreeSet<_> =
         nodes[3].node.cluster.owners().await.into_iter().map(|owner| format!("{:?}", owner.basis)).collect();
     assert_eq!(bases, ["Ring".to_owned(), "Table".to_owned()].into());
     assert!(nodes[0].node.metric("collector_cluster_placement_moves_total").unwrap() > 0.0);
     assert!(
         nodes[1].node.metric("collector_cluster_placement_moves_total").unwrap() == 0.0,
-        "it only follows"
+        "only the author counts moves"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_its_author_the_table_stands_and_the_next_node_writes() {
+async fn next_node_becomes_author_after_crash() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 5).await;
     within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
     let before = epochs(&nodes);
     nodes.remove(0).node.crash();
-    within(Duration::from_secs(20), "the rest holds all", || settled(&nodes)).await;
+    within(Duration::from_secs(20), "the remaining nodes hold all keys", || settled(&nodes)).await;
     within(BALANCED, "the load is even again", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
-    within(BALANCED, "by another table", || epochs(&nodes).len() == 1 && epochs(&nodes) > before).await;
+    within(BALANCED, "all nodes use a newer table", || epochs(&nodes).len() == 1 && epochs(&nodes) > before)
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newcomer_takes_the_table_over_and_a_forecast_says_what_it_will_hold() {
+async fn forecast_predicts_keys_of_new_node() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 4).await;
@@ -127,9 +130,9 @@ async fn a_newcomer_takes_the_table_over_and_a_forecast_says_what_it_will_hold()
     let moved = |nodes: &[Running]| -> BTreeMap<u64, String> {
         owners(nodes).into_iter().filter(|(key, owner)| before[key] != *owner).collect()
     };
-    within(BALANCED, "what was told happens", || settled(&nodes) && moved(&nodes) == expected).await;
+    within(BALANCED, "the moves match the forecast", || settled(&nodes) && moved(&nodes) == expected).await;
     tokio::time::sleep(Duration::from_secs(120)).await;
-    assert_eq!(moved(&nodes), expected, "and nothing else afterwards");
+    assert_eq!(moved(&nodes), expected, "no further keys may move");
     assert_eq!(forecast.after.len(), 5);
     assert!(ratio(&nodes) <= 1.15);
 }
@@ -150,7 +153,7 @@ fn shared_beside_the_giant(nodes: &[Running]) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn beside_a_giant_a_newcomer_has_its_share_within_a_minute_of_its_discovery() {
+async fn new_node_gets_share_despite_giant_within_a_minute() {
     let network = Network::new();
     let clock = clock();
     let peers: Vec<_> = (1..=4).map(memory_addr).collect();
@@ -158,7 +161,7 @@ async fn beside_a_giant_a_newcomer_has_its_share_within_a_minute_of_its_discover
         MemoryNode::start(&network, &clock, &format!("node-{index}"), memory_addr(index + 1), &peers)
     };
     let mut nodes: Vec<_> = (0..4).map(|index| discovered(start(index), giant)).collect();
-    within(BALANCED, "the rest is shared by the others", || shared_beside_the_giant(&nodes)).await;
+    within(BALANCED, "the other nodes share the light keys", || shared_beside_the_giant(&nodes)).await;
     // Wait until the last table has been applied.
     tokio::time::sleep(Duration::from_secs(120)).await;
     let forecast = nodes[1].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
@@ -181,25 +184,25 @@ async fn beside_a_giant_a_newcomer_has_its_share_within_a_minute_of_its_discover
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forecast_of_what_can_not_be_is_refused_with_the_nodes() {
+async fn impossible_forecast_is_rejected() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
     let cluster = &nodes[0].node.cluster;
     for (add, remove, part) in [
-        (vec!["node-1"], vec![], "node-1 is in the cluster"),
-        (vec![], vec!["node-7"], "the nodes are node-0, node-1"),
+        (vec!["node-1"], vec![], "cannot add node-1: it is already in the cluster"),
+        (vec![], vec!["node-7"], "the participants are node-0, node-1"),
     ] {
         let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect::<Vec<_>>();
         let error = cluster.forecast(&owned(add), &owned(remove)).await.unwrap_err().to_string();
         assert!(error.contains(part), "{error}");
     }
     let both = ["node-0".to_owned(), "node-1".to_owned()];
-    assert!(cluster.forecast(&[], &both).await.unwrap_err().to_string().contains("nobody"));
+    assert!(cluster.forecast(&[], &both).await.unwrap_err().to_string().contains("cannot remove all nodes"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_line_of_candidates_begins_with_the_owner_and_says_why() {
+async fn candidates_start_with_owner_and_include_basis() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 4).await;
@@ -214,7 +217,7 @@ async fn the_line_of_candidates_begins_with_the_owner_and_says_why() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn copies_of_a_key_are_held_in_different_zones_and_each_copy_is_whole() {
+async fn replicas_are_complete_and_in_different_zones() {
     let network = Network::new();
     let clock = clock();
     let peers: Vec<_> = (1..=4).map(memory_addr).collect();
@@ -240,14 +243,22 @@ async fn copies_of_a_key_are_held_in_different_zones_and_each_copy_is_whole() {
     };
     let copies = [claim(0), claim(1)];
     let whole = |copies: &[Component]| each_held_once(&copies.iter().collect::<Vec<_>>(), &keys());
-    within(BALANCED, "each copy is whole", || whole(&copies[0]) && whole(&copies[1])).await;
+    within(BALANCED, "each replica of each key has one owner", || whole(&copies[0]) && whole(&copies[1]))
+        .await;
     for key in keys() {
         let [first, second] =
             [0, 1].map(|rank| copies[rank].iter().position(|node| node.keys().contains(&key)).unwrap());
-        assert_ne!(first % 2, second % 2, "key {key} is on nodes {first} and {second}, in one zone");
+        assert_ne!(
+            first % 2,
+            second % 2,
+            "key {key} is on nodes {first} and {second}, which are in the same zone"
+        );
     }
     assert_eq!(nodes[0].cluster.peers()[3].zone, "south");
     nodes[2].crash();
     let left = |copies: &[Component]| whole(&[copies[0].clone(), copies[1].clone(), copies[3].clone()]);
-    within(BALANCED, "the others have the dead node's copies", || left(&copies[0]) && left(&copies[1])).await;
+    within(BALANCED, "the other nodes hold the crashed node's replicas", || {
+        left(&copies[0]) && left(&copies[1])
+    })
+    .await;
 }

@@ -47,7 +47,7 @@ impl Sightings {
             }
             assert!(
                 start.elapsed() < bound,
-                "not within {bound:?}: {what}; {} of {} nodes do not see it:\n{}",
+                "{what} did not converge within {bound:?}; {} of {} nodes lag:\n{}",
                 waiting.len(),
                 nodes.len(),
                 waiting.iter().map(|node| seen(node)).collect::<String>()
@@ -65,7 +65,7 @@ impl Sightings {
 
     fn show(&mut self, what: &str) {
         let (half, most, all) = (self.quantile(0.5), self.quantile(0.99), self.quantile(1.0));
-        println!("{what}: p50 {half:.0?}, p99 {most:.0?}, max {all:.0?} ({} sightings)", self.0.len());
+        println!("{what}: p50 {half:.0?}, p99 {most:.0?}, max {all:.0?} ({} samples)", self.0.len());
     }
 }
 
@@ -74,7 +74,7 @@ fn seen(node: &Cluster) -> String {
     let peers = node.peers();
     let own = peers.iter().find(|peer| peer.is_self).map(|peer| (peer.name.as_str(), peer.state, peer.ready));
     let participants = peers.iter().filter(|peer| peer.state == State::Participant).count();
-    format!("{own:?}: {} peers, {participants} participants, trouble: {:?}\n", peers.len(), node.trouble())
+    format!("{own:?}: {} peers, {participants} participants, problem: {:?}\n", peers.len(), node.trouble())
 }
 
 /// Returns whether a node's view has exactly `participants` nodes, all of them ready participants.
@@ -101,7 +101,7 @@ async fn many(network: &Network, clock: &Clock, times: &mut Sightings) -> Vec<Me
     let nodes: Vec<_> =
         (1..=MANY).map(|last| MemoryNode::start(network, clock, &name(last), addr(last), &peers)).collect();
     let bound = Duration::from_secs(5);
-    times.watch(&clusters(&nodes), "a cluster starts", bound, |node| sees(node, usize::from(MANY))).await;
+    times.watch(&clusters(&nodes), "cold start", bound, |node| sees(node, usize::from(MANY))).await;
     nodes
 }
 
@@ -110,7 +110,7 @@ fn clusters(nodes: &[MemoryNode]) -> Vec<Cluster> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn in_a_cluster_of_150_joins_leaves_and_crashes_are_seen_by_all_in_time() {
+async fn membership_changes_converge_in_time_with_150_nodes() {
     let network = Network::new();
     let clock = clock();
     network.delay(Duration::from_millis(1));
@@ -154,9 +154,9 @@ async fn in_a_cluster_of_150_joins_leaves_and_crashes_are_seen_by_all_in_time() 
     network.stall(silent.addr);
     let mut losses = Sightings::default();
     losses
-        .watch(&clusters(&nodes), "a silent death", Duration::from_secs(10), |node| sees(node, left - 1))
+        .watch(&clusters(&nodes), "a silent failure", Duration::from_secs(10), |node| sees(node, left - 1))
         .await;
-    losses.show("a silent death, 150 nodes");
+    losses.show("a silent failure, 150 nodes");
 
     for (what, times) in [("joins", &mut joins), ("leaves", &mut leaves)] {
         assert!(times.quantile(0.99) < Duration::from_secs(1), "{what}: {:?}", times.quantile(0.99));
@@ -187,7 +187,7 @@ async fn joins_and_leaves_over_streams(start: Start<'_>) {
         .map(|(listener, index)| start(listener, &name(index), &peers))
         .collect();
     let mut cold = Sightings::default();
-    cold.watch(&clusters(&nodes), "a cluster starts", bound, |node| sees(node, SOME)).await;
+    cold.watch(&clusters(&nodes), "cold start", bound, |node| sees(node, SOME)).await;
     cold.show("cold start of 40");
 
     nodes.push(start(bind_at(CERTIFIED_HOST).await.0, &name(200), &peers[..3]));

@@ -171,7 +171,7 @@ impl Cluster {
     /// Waits until every node sees all nodes.
     async fn settled(&self) {
         let count = self.nodes.len();
-        within(Duration::from_secs(20), "all see all", || {
+        within(Duration::from_secs(20), "all nodes see each other", || {
             self.nodes.values().all(|node| participants(&node.cluster).len() == count)
         })
         .await;
@@ -190,7 +190,7 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_slot_is_begun_once_while_nodes_join_and_leave() {
+async fn every_slot_starts_once_during_joins_and_leaves() {
     let mut cluster = Cluster::start(3, 60).await;
     cluster.pass(5).await;
     let start = cluster.ledger.len();
@@ -206,14 +206,14 @@ async fn every_slot_is_begun_once_while_nodes_join_and_leave() {
     cluster.pass(5).await;
     assert_eq!(cluster.ledger.doubled(), []);
     assert_eq!(cluster.ledger.missed(), []);
-    assert!(cluster.ledger.len() >= start + 60 * 13, "the cluster has worked all the time");
+    assert!(cluster.ledger.len() >= start + 60 * 13, "the cluster must have scraped throughout");
     let moved: f64 =
         cluster.nodes.values().filter_map(|node| node.metric("collector_cluster_moves_in_total")).sum();
-    assert!(moved > 20.0, "keys have moved: {moved}");
+    assert!(moved > 20.0, "keys must have moved: {moved}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rolling_restart_loses_and_doubles_nothing() {
+async fn rolling_restart_misses_and_duplicates_no_slot() {
     let mut cluster = Cluster::start(4, 40).await;
     cluster.pass(3).await;
     for last in [4, 3, 2, 1] {
@@ -228,7 +228,7 @@ async fn a_rolling_restart_loses_and_doubles_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rolling_upgrade_across_protocol_versions_loses_and_doubles_nothing() {
+async fn rolling_protocol_upgrade_misses_and_duplicates_no_slot() {
     let mut cluster = Cluster::start(4, 40).await;
     cluster.pass(3).await;
     // First roll out the release that supports both versions, then the one that drops the old version.
@@ -244,11 +244,11 @@ async fn a_rolling_upgrade_across_protocol_versions_loses_and_doubles_nothing() 
     assert_eq!(cluster.ledger.missed(), []);
     let refusals = "collector_cluster_rejected_peers_total{cluster_name=\"test\",reason=\"version\"}";
     let refused: f64 = cluster.nodes.values().map(|node| node.metric(refusals).unwrap()).sum();
-    assert_eq!(refused, 0.0, "nobody has met a node that it does not understand");
+    assert_eq!(refused, 0.0, "no node may be rejected for its protocol version");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_doubles_nothing_and_costs_at_most_the_detection_time() {
+async fn crash_duplicates_nothing_and_costs_only_detection_time() {
     let mut cluster = Cluster::start(4, 60).await;
     cluster.pass(5).await;
     assert_eq!((cluster.ledger.doubled().len(), cluster.ledger.missed().len()), (0, 0));
@@ -264,7 +264,7 @@ async fn a_crash_doubles_nothing_and_costs_at_most_the_detection_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn broken_streams_lose_and_double_nothing() {
+async fn broken_streams_miss_and_duplicate_no_slot() {
     let mut cluster = Cluster::start(4, 60).await;
     cluster.pass(3).await;
     for (one, other) in [(1, 2), (3, 4), (2, 3), (1, 4)] {
@@ -281,7 +281,7 @@ async fn broken_streams_lose_and_double_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_found_by_the_cluster_knows_all_nodes_before_it_claims() {
+async fn node_found_by_cluster_learns_members_before_claiming() {
     let mut cluster = Cluster::start(2, 60).await;
     cluster.join_at(3, &[addr(1), addr(9)], Duration::from_secs(4));
     cluster.settled().await;
@@ -324,7 +324,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn planned_changes_in_any_order_lose_and_double_nothing() {
+async fn random_planned_changes_miss_and_duplicate_no_slot() {
     for seed in seeds() {
         let cluster = changes(seed, false).await;
         assert_eq!(cluster.ledger.doubled(), [], "seed {seed}");
@@ -333,7 +333,7 @@ async fn planned_changes_in_any_order_lose_and_double_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crashes_among_other_changes_double_nothing() {
+async fn random_changes_with_crashes_duplicate_no_slot() {
     for seed in seeds() {
         let cluster = changes(seed, true).await;
         assert_eq!(cluster.ledger.doubled(), [], "seed {seed}");

@@ -147,7 +147,7 @@ impl Storm {
                 return;
             }
         }
-        panic!("the cluster does not come to rest; {}", self.describe());
+        panic!("the cluster did not converge; {}", self.describe());
     }
 
     /// Returns whether every node sees all nodes with no surplus connections, and each key has one owner.
@@ -176,7 +176,7 @@ impl Process {
 
     fn describe(&self) -> String {
         format!(
-            "{}: duplex {}, {} connections, sees {:?}, holds {:?}, trouble {:?}",
+            "{}: duplex {}, {} connections, sees {:?}, holds {:?}, problem {:?}",
             self.node.addr,
             self.duplex,
             self.connections(),
@@ -202,16 +202,16 @@ async fn storms(policy: PartitionPolicy, faults: Faults) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn broken_streams_and_planned_restarts_never_make_two_owners() {
+async fn broken_streams_and_planned_restarts_never_cause_two_owners() {
     storms(PartitionPolicy::Both, Faults::None).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_crashes_and_cuts_each_pair_has_its_connection_and_each_key_its_owner() {
+async fn cluster_converges_after_crashes_and_partitions() {
     storms(PartitionPolicy::Both, Faults::CrashesAndCuts).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn under_majority_not_even_crashes_and_cuts_make_two_owners() {
+async fn majority_policy_never_causes_two_owners() {
     storms(PartitionPolicy::Majority, Faults::CrashesAndCuts).await;
 }

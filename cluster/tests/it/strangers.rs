@@ -63,7 +63,7 @@ async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
 }
 
 #[tokio::test]
-async fn a_source_that_fails_leaves_the_node_waiting_until_it_works() {
+async fn node_waits_until_failing_source_recovers() {
     let seed = Node::start("a", &[]).await;
     let error = DiscoveryError { cause: "forbidden".into(), remedy: "let it".into() };
     let (node, listing) = discovering("b", Err(error)).await;
@@ -71,13 +71,13 @@ async fn a_source_that_fails_leaves_the_node_waiting_until_it_works() {
     assert_eq!(told, ("--cluster.discover-peers (list)".into(), "forbidden".into(), "let it".into()));
     let trouble =
         || node.cluster.trouble().is_some_and(|trouble| trouble.contains("at step discovery: forbidden"));
-    within(BOUND, "it is said why the node is not ready", trouble).await;
+    within(BOUND, "the node reports why it is not ready", trouble).await;
     // Longer than a node waits when all its addresses are accounted for.
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!(
         names(&node.cluster, |peer| peer.state == State::Viewer),
         ["b"],
-        "it starts no cluster of its own"
+        "the node must not start its own cluster"
     );
     assert!(
         node.metric("collector_cluster_join_failures_total{cluster_name=\"test\",step=\"discovery\"}")
@@ -85,11 +85,11 @@ async fn a_source_that_fails_leaves_the_node_waiting_until_it_works() {
             >= 1.0
     );
     *listing.0.lock() = Ok(vec![(seed.addr.ip(), Some(seed.addr.port())), (node.addr.ip(), None)]);
-    within(BOUND, "b is in", || participants(&node.cluster) == ["a", "b"]).await;
+    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test]
-async fn a_source_that_finds_nobody_at_all_is_a_mistake() {
+async fn empty_discovery_result_is_an_error() {
     let (node, _) = discovering("a", Ok(Vec::new())).await;
     let (_, cause, remedy) = failure(&node, Step::Discovery).await;
     assert!(cause.contains("not even this node") && remedy.contains("selectors"), "{cause}; {remedy}");
@@ -97,7 +97,7 @@ async fn a_source_that_finds_nobody_at_all_is_a_mistake() {
 }
 
 #[tokio::test]
-async fn a_source_that_finds_the_node_alone_lets_it_start_a_cluster() {
+async fn source_listing_only_this_node_starts_a_cluster() {
     let (listener, addr) = bind().await;
     let listing = Arc::new(Listing(Mutex::new(Ok(vec![(addr.ip(), None)]))));
     let node = Node::start_on(listener, "a", &[], |config| config.discovery = Some(listing));
@@ -143,18 +143,18 @@ async fn server(answer: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sync +
 }
 
 #[tokio::test]
-async fn a_grafana_alloy_node_is_called_by_its_name() {
+async fn alloy_peer_is_identified_in_the_error() {
     let addr = server(|status| status).await;
     let node = Node::start("a", &[addr]).await;
     let (peer, cause, remedy) = failure(&node, Step::Http).await;
     assert_eq!(peer, addr.to_string());
-    assert_eq!(cause, "that is a Grafana Alloy node");
-    assert!(remedy.contains("no cluster together"), "{remedy}");
-    assert_eq!(participants(&node.cluster), Vec::<String>::new(), "it waits");
+    assert_eq!(cause, "the peer is a Grafana Alloy node");
+    assert!(remedy.contains("cannot form a cluster together"), "{remedy}");
+    assert_eq!(participants(&node.cluster), Vec::<String>::new(), "the node must keep waiting");
 }
 
 #[tokio::test]
-async fn a_server_that_answers_all_alike_is_not_taken_for_alloy() {
+async fn server_with_constant_status_is_not_mistaken_for_alloy() {
     for status in [StatusCode::BAD_REQUEST, StatusCode::OK, StatusCode::NOT_FOUND] {
         let addr = server(move |_| status).await;
         let node = Node::start("a", &[addr]).await;
@@ -164,7 +164,7 @@ async fn a_server_that_answers_all_alike_is_not_taken_for_alloy() {
 }
 
 #[tokio::test]
-async fn alloys_peers_are_refused_by_name_and_counted() {
+async fn requests_from_alloy_are_rejected_and_counted() {
     let node = Node::start("a", &[]).await;
     let socket = TcpStream::connect(node.addr).await.unwrap();
     let (mut sender, connection) =
@@ -181,7 +181,7 @@ async fn alloys_peers_are_refused_by_name_and_counted() {
         let response = sender.send_request(request).await.unwrap();
         assert_eq!(response.status(), StatusCode::MISDIRECTED_REQUEST);
         let body = response.into_body().collect().await.unwrap().to_bytes();
-        assert!(String::from_utf8_lossy(&body).contains("that is a collector node"), "{body:?}");
+        assert!(String::from_utf8_lossy(&body).contains("this is a collector node"), "{body:?}");
     }
     assert_eq!(
         node.metric("collector_cluster_rejected_peers_total{cluster_name=\"test\",reason=\"alloy\"}"),

@@ -58,7 +58,7 @@ async fn refused(own: &Arc<Papers>, other: &Arc<Papers>) -> (Node, String, Strin
 }
 
 #[tokio::test]
-async fn three_nodes_with_certificates_of_one_authority_share_the_keys() {
+async fn nodes_with_certificates_from_one_ca_share_keys() {
     let ca = Authority::new();
     let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let mut nodes = vec![seed];
@@ -67,8 +67,10 @@ async fn three_nodes_with_certificates_of_one_authority_share_the_keys() {
             Node::start_tls(name, &[nodes[0].addr], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await,
         );
     }
-    within(BOUND, "all see all", || nodes.iter().all(|node| participants(&node.cluster) == ["a", "b", "c"]))
-        .await;
+    within(BOUND, "all nodes see each other", || {
+        nodes.iter().all(|node| participants(&node.cluster) == ["a", "b", "c"])
+    })
+    .await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
         nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
@@ -78,40 +80,40 @@ async fn three_nodes_with_certificates_of_one_authority_share_the_keys() {
 }
 
 #[tokio::test]
-async fn a_peer_of_another_authority_is_not_trusted() {
+async fn peer_from_another_ca_is_not_trusted() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let (seed, cause, remedy) =
         refused(&Papers::new(&ours.sign(HERE), &[&ours]), &Papers::new(&theirs.sign(HERE), &[&theirs])).await;
     assert!(
-        cause.contains("another authority") && remedy.contains("--cluster.tls-ca-path"),
+        cause.contains("not issued by the CA") && remedy.contains("--cluster.tls-ca-path"),
         "{cause}; {remedy}"
     );
-    within(BOUND, "it is counted", || rejected(&seed, "tls") >= 1.0).await;
+    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
-async fn a_node_whose_own_certificate_is_of_another_authority_is_told_so() {
+async fn node_with_certificate_from_another_ca_reports_rejection() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let (seed, cause, remedy) =
         refused(&Papers::new(&ours.sign(HERE), &[&ours]), &Papers::new(&theirs.sign(HERE), &[&ours])).await;
     assert!(cause.contains("does not accept this node's certificate"), "{cause}");
     assert!(remedy.contains("--cluster.tls-cert-path"), "{remedy}");
-    within(BOUND, "it is counted", || rejected(&seed, "tls") >= 1.0).await;
+    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
-async fn an_expired_certificate_is_refused_from_both_sides() {
+async fn expired_certificate_is_rejected_on_both_sides() {
     let ca = Authority::new();
     let (good, expired) = (Papers::new(&ca.sign(HERE), &[&ca]), Papers::new(&ca.sign_expired(HERE), &[&ca]));
     let (_, cause, remedy) = refused(&expired, &good).await;
     assert!(cause.contains("expired") && remedy.contains("renew"), "{cause}; {remedy}");
     let (seed, cause, _) = refused(&good, &expired).await;
     assert!(cause.contains("CertificateExpired"), "{cause}");
-    within(BOUND, "it is counted", || rejected(&seed, "tls") >= 1.0).await;
+    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
-async fn a_certificate_for_servers_alone_opens_no_stream() {
+async fn server_only_certificate_cannot_open_stream() {
     let ca = Authority::new();
     let (_, cause, remedy) =
         refused(&Papers::new(&ca.sign(HERE), &[&ca]), &Papers::new(&ca.sign_for_servers(HERE), &[&ca])).await;
@@ -122,7 +124,7 @@ async fn a_certificate_for_servers_alone_opens_no_stream() {
 }
 
 #[tokio::test]
-async fn an_address_that_the_certificate_does_not_bear_names_the_flag_that_helps() {
+async fn address_missing_from_certificate_suggests_server_name_flag() {
     let ca = Authority::new();
     let papers = Papers::new(&ca.sign("collector.example"), &[&ca]);
     let (_, cause, remedy) = refused(&papers, &papers).await;
@@ -137,57 +139,57 @@ async fn an_address_that_the_certificate_does_not_bear_names_the_flag_that_helps
 }
 
 #[tokio::test]
-async fn with_a_server_name_addresses_do_not_matter() {
+async fn server_name_replaces_address_verification() {
     let ca = Authority::new();
     let papers = || Papers::expecting(&ca.sign("collector.example"), &[&ca], "collector.example");
     let seed = Node::start_tls("a", &[], &papers(), as_it_is).await;
     let node = Node::start_tls("b", &[seed.addr], &papers(), as_it_is).await;
-    within(BOUND, "b is in", || {
+    within(BOUND, "b has joined", || {
         participants(&seed.cluster) == ["a", "b"] && participants(&node.cluster) == ["a", "b"]
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_newcomer_whose_certificate_bears_another_address_hears_it_from_the_seed() {
+async fn seed_reports_wrong_address_in_new_nodes_certificate() {
     let ca = Authority::new();
     // Only the seed's certificate contains its address. The mismatch appears when the seed dials back.
     let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let node = Node::start_tls("b", &[seed.addr], &Papers::new(&ca.sign("10.0.0.9"), &[&ca]), as_it_is).await;
     let (cause, _) = failure(&node, Step::Tls).await;
     assert!(
-        cause.contains("can't reach the advertised address") && cause.contains("--cluster.tls-server-name"),
+        cause.contains("cannot reach the advertised address") && cause.contains("--cluster.tls-server-name"),
         "{cause}"
     );
-    within(BOUND, "it is counted", || rejected(&seed, "tls") >= 1.0).await;
+    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
-async fn a_plain_peer_of_a_cluster_with_tls_is_refused_and_both_say_so() {
+async fn plaintext_peer_is_rejected_by_tls_cluster() {
     let ca = Authority::new();
     let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let plain = Node::start("b", &[seed.addr]).await;
     let (cause, remedy) = failure(&plain, Step::Tls).await;
-    assert!(cause.contains("over TLS only") && remedy.contains("--cluster.enable-tls"), "{cause}; {remedy}");
-    within(BOUND, "it is counted", || rejected(&seed, "tls") >= 1.0).await;
+    assert!(cause.contains("only over TLS") && remedy.contains("--cluster.enable-tls"), "{cause}; {remedy}");
+    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
 
 #[tokio::test]
-async fn a_peer_with_tls_of_a_plain_cluster_says_so() {
+async fn tls_node_reports_plaintext_cluster() {
     let ca = Authority::new();
     let seed = Node::start("a", &[]).await;
     let node = Node::start_tls("b", &[seed.addr], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let (cause, remedy) = failure(&node, Step::Tls).await;
     assert!(
-        cause.contains("does not speak TLS") && remedy.contains("--cluster.enable-tls"),
+        cause.contains("does not use TLS") && remedy.contains("--cluster.enable-tls"),
         "{cause}; {remedy}"
     );
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
 
 #[tokio::test]
-async fn a_stream_over_tls_without_a_client_certificate_is_refused() {
+async fn stream_without_client_certificate_is_rejected() {
     let ca = Authority::new();
     let node = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let socket = TcpStream::connect(node.addr).await.unwrap();
@@ -204,29 +206,33 @@ async fn a_stream_over_tls_without_a_client_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn one_authority_follows_another_without_a_restart() {
+async fn ca_is_rotated_without_restart() {
     let (old, new) = (Authority::new(), Authority::new());
     let papers = [Papers::new(&old.sign(HERE), &[&old]), Papers::new(&old.sign(HERE), &[&old])];
     let seed = Node::start_tls("a", &[], &papers[0], as_it_is).await;
     let second = Node::start_tls("b", &[seed.addr], &papers[1], as_it_is).await;
-    within(BOUND, "b is in", || participants(&seed.cluster) == ["a", "b"]).await;
+    within(BOUND, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
     // First all nodes trust both CAs, then all present new certificates, then the old CA is removed.
     papers.iter().for_each(|papers| papers.renew(&old.sign(HERE), &[&old, &new]));
     papers.iter().for_each(|papers| papers.renew(&new.sign(HERE), &[&old, &new]));
     let between =
         Node::start_tls("c", &[seed.addr], &Papers::new(&new.sign(HERE), &[&new, &old]), as_it_is).await;
-    within(BOUND, "c is in", || participants(&between.cluster) == ["a", "b", "c"]).await;
+    within(BOUND, "c has joined", || participants(&between.cluster) == ["a", "b", "c"]).await;
     papers.iter().for_each(|papers| papers.renew(&new.sign(HERE), &[&new]));
     let late = Node::start_tls("d", &[second.addr], &Papers::new(&new.sign(HERE), &[&new]), as_it_is).await;
-    within(BOUND, "d is in", || {
+    within(BOUND, "d has joined", || {
         participants(&late.cluster).len() == 4 && participants(&seed.cluster).len() == 4
     })
     .await;
-    assert_eq!(seed.metric("collector_cluster_members_lost_total"), Some(0.0), "open streams stay");
+    assert_eq!(
+        seed.metric("collector_cluster_members_lost_total"),
+        Some(0.0),
+        "open streams must survive the rotation"
+    );
 }
 
 #[tokio::test]
-async fn certificate_and_key_are_both_required_if_there_are_both() {
+async fn certificate_and_key_are_both_required_when_configured() {
     let ca = Authority::new();
     let papers = || Papers::new(&ca.sign(HERE), &[&ca]);
     let with = |text: &'static str| move |config: &mut Config| config.key = key(text);
@@ -236,11 +242,11 @@ async fn certificate_and_key_are_both_required_if_there_are_both() {
     assert!(cause.contains("differs"), "{cause}");
     let right =
         Node::start_tls("c", &[seed.addr], &papers(), with("a key of the cluster, long enough")).await;
-    within(BOUND, "c is in", || participants(&right.cluster) == ["a", "c"]).await;
+    within(BOUND, "c has joined", || participants(&right.cluster) == ["a", "c"]).await;
 }
 
 #[tokio::test]
-async fn one_key_follows_another_without_a_restart() {
+async fn key_is_rotated_without_restart() {
     watch_for_standstills();
     let (old, new) = ("the old key of the cluster", "the new key of the cluster");
     let start = async |name: &str, peers: &[_], text: &str| {
@@ -248,7 +254,7 @@ async fn one_key_follows_another_without_a_restart() {
     };
     let seed = start("a", &[], old).await;
     let second = start("b", &[seed.addr], old).await;
-    within(BOUND, "b is in", || participants(&seed.cluster) == ["a", "b"]).await;
+    within(BOUND, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
     let renew = |text: String| {
         for node in [&seed, &second] {
             node.cluster.renew_key(Key::new(text.as_bytes()).unwrap());
@@ -256,10 +262,14 @@ async fn one_key_follows_another_without_a_restart() {
     };
     renew(format!("{old}\n{new}"));
     let with_old = start("c", &[seed.addr], old).await;
-    within(BOUND, "the old key opens", || participants(&with_old.cluster) == ["a", "b", "c"]).await;
+    within(BOUND, "a node with the old key joins", || participants(&with_old.cluster) == ["a", "b", "c"])
+        .await;
     renew(format!("{new}\n{old}"));
     let with_both = start("d", &[seed.addr], &format!("{new}\n{old}")).await;
-    within(BOUND, "the new key opens", || participants(&with_both.cluster).contains(&"d".to_owned())).await;
+    within(BOUND, "a node with the new key joins", || {
+        participants(&with_both.cluster).contains(&"d".to_owned())
+    })
+    .await;
     with_old.cluster.leave(Duration::from_secs(5)).await;
     renew(new.to_owned());
     with_both.cluster.renew_key(Key::new(new.as_bytes()).unwrap());
@@ -267,8 +277,8 @@ async fn one_key_follows_another_without_a_restart() {
     let (cause, _) = failure(&late, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
     let in_time = start("f", &[second.addr], new).await;
-    within(BOUND, "f is in", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
+    within(BOUND, "f has joined", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
     // After a stall, the departed node's farewell may have arrived too late.
     let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
-    assert!(lost <= f64::from(standstills()), "open streams stay");
+    assert!(lost <= f64::from(standstills()), "open streams must survive the rotation");
 }

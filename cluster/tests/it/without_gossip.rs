@@ -46,7 +46,7 @@ impl Fixture {
 
     async fn complete_within(&self, seconds: u32) {
         let sees_all = |node: &MemoryNode| participants(&node.cluster).len() == self.nodes.len();
-        within(seconds * SECOND, "all see all", || self.nodes.iter().all(sees_all)).await;
+        within(seconds * SECOND, "all nodes see each other", || self.nodes.iter().all(sees_all)).await;
     }
 
     /// The sum of `collector_cluster_<name>` over all nodes.
@@ -56,7 +56,7 @@ impl Fixture {
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_clusters_meet_grow_and_lose_nodes() {
+async fn clusters_merge_grow_and_detect_losses() {
     let mut cluster = Fixture::of(3, 0).await;
     cluster.start(4, &[], true);
     cluster.start(5, &[4], true);
@@ -67,7 +67,11 @@ async fn two_clusters_meet_grow_and_lose_nodes() {
     cluster.start(8, &[5], true);
     cluster.complete_within(1).await;
     sleep(5 * SECOND).await;
-    assert_eq!(cluster.sum("connections"), 8.0 * 7.0, "each pair has one, counted at both ends");
+    assert_eq!(
+        cluster.sum("connections"),
+        8.0 * 7.0,
+        "expected one connection per pair, counted at both ends"
+    );
     assert_eq!((cluster.sum("gossip_running"), cluster.sum("probes_total")), (0.0, 0.0));
     cluster.nodes.remove(3).crash();
     cluster.complete_within(1).await;
@@ -80,7 +84,7 @@ async fn two_clusters_meet_grow_and_lose_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_between_two_is_bridged_by_probes_which_bring_changes_and_the_goodbye() {
+async fn probes_bridge_failed_link_and_relay_updates() {
     let mut cluster = Fixture::of(6, 0).await;
     cluster.network.cut(addr(1), addr(2));
     cluster.nodes[1].cluster.set_config_hash("new");
@@ -92,7 +96,7 @@ async fn a_cut_between_two_is_bridged_by_probes_which_bring_changes_and_the_good
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stands_still_for_five_seconds_is_never_missed_whenever_it_begins() {
+async fn five_second_stall_is_never_a_loss() {
     let cluster = Fixture::of(3, 0).await;
     for step in 0..16 {
         cluster.network.stall(addr(2));
@@ -104,23 +108,24 @@ async fn a_node_that_stands_still_for_five_seconds_is_never_missed_whenever_it_b
 }
 
 #[tokio::test(start_paused = true)]
-async fn both_halves_of_a_partition_work_and_share_again() {
+async fn partitioned_halves_keep_working_and_merge() {
     let cluster = Fixture::of(10, 0).await;
     let keys: Vec<u64> = (0..120).collect();
     let components: Vec<_> =
         cluster.nodes.iter().map(|node| Component::claim(&node.cluster, "d", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(5 * SECOND, "all share", || each_held_once(&all, &keys)).await;
+    within(5 * SECOND, "all nodes share the keys", || each_held_once(&all, &keys)).await;
     let pairs = || (1..=5).flat_map(|one| (6..=10).map(move |other| (addr(one), addr(other))));
     pairs().for_each(|(one, other)| cluster.network.cut(one, other));
-    within(11 * SECOND, "each half has all", || all.chunks(5).all(|half| each_held_once(half, &keys))).await;
+    within(11 * SECOND, "each half holds all keys", || all.chunks(5).all(|half| each_held_once(half, &keys)))
+        .await;
     sleep(30 * SECOND).await;
     pairs().for_each(|(one, other)| cluster.network.heal(one, other));
-    within(10 * SECOND, "all share again", || each_held_once(&all, &keys)).await;
+    within(10 * SECOND, "all nodes share the keys again", || each_held_once(&all, &keys)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn gossip_runs_while_the_cluster_is_small_or_has_a_node_of_an_earlier_release() {
+async fn gossip_runs_in_small_or_mixed_release_cluster() {
     let mut cluster = Fixture::of(5, 4).await;
     sleep(20 * SECOND).await;
     assert_eq!(cluster.sum("gossip_running"), 0.0);
@@ -141,7 +146,7 @@ async fn gossip_runs_while_the_cluster_is_small_or_has_a_node_of_an_earlier_rele
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_node_that_hears_both_bridges_a_lasting_cut_between_two_groups() {
+async fn single_witness_bridges_partition_between_groups() {
     let cluster = Fixture::of(25, 0).await;
     for one in 1..=12 {
         (13..=24).for_each(|other| cluster.network.cut(addr(one), addr(other)));

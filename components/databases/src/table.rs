@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_become_metrics_and_null_is_left_out() {
+    fn maps_columns_to_metrics_and_skips_null() {
         const TABLE: Table = Table {
             labels: &["user"],
             values: &[counter("a_total").per(1000.0), gauge("b").of("mode", "x")],

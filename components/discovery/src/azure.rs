@@ -102,7 +102,7 @@ impl Arguments {
                 Ok((AzureCloud::Government, "https://management.usgovcloudapi.net"))
             }
             "AZURECHINACLOUD" => Ok((AzureCloud::China, "https://management.chinacloudapi.cn")),
-            _ => Err(format!("there is no environment {:?}", self.environment)),
+            _ => Err(format!("unknown environment {:?}", self.environment)),
         }
     }
 
@@ -147,7 +147,7 @@ impl Polled for Azure {
     }
 
     fn source(&self) -> String {
-        format!("the subscription {}", self.arguments.subscription_id)
+        format!("subscription {}", self.arguments.subscription_id)
     }
 
     async fn find(&mut self) -> Answered {
@@ -291,7 +291,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn machines_and_those_of_scale_sets_are_found() {
+    async fn discovers_machines_including_scale_sets() {
         let machine = |id: &str, nic: &str| json!({"id": id, "name": "m", "tags": {"a b": "c"}, "properties": {"networkProfile": {"networkInterfaces": [{"id": nic}]}}});
         let nic = |id: &str, ip: &str| json!({"id": id, "properties": {"primary": true, "ipConfigurations": [{"properties": {"privateIPAddress": ip, "publicIPAddress": {"id": "/PIP"}}}]}});
         let server = served(move |path| {
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_role_for_one_group_and_without_public_addresses_is_enough() {
+    async fn works_with_role_limited_to_one_resource_group() {
         let server = Server::start(|request| {
             let path = request.uri().path().strip_prefix("/subscriptions/s/resourceGroups/g/providers/");
             let found = match path {

@@ -109,7 +109,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn droplets_of_all_pages_are_found() {
+    async fn discovers_droplets_across_pages() {
         let page = |next: &str, id: u32, networks: Value| {
             let droplet = json!({"id": id, "name": "web", "image": {"slug": null, "name": "Debian"}, "region": {"slug": "fra1"}, "networks": networks, "tags": ["a", "b"]});
             json!({"droplets": [droplet], "links": {"pages": {"next": next}}})

@@ -204,7 +204,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn containers_have_the_labels_of_prometheus() {
+    fn container_labels_match_prometheus() {
         let containers = json!([
             {"Id": "a", "Names": ["/web"], "Labels": {"com.docker.compose.project": "shop"},
              "HostConfig": {"NetworkMode": "shop_default"},

@@ -272,7 +272,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn nodes_services_and_tasks_are_found() {
+    async fn discovers_nodes_services_and_tasks() {
         let server = served(|path| match path.split('?').next().unwrap() {
             "/nodes" => json!([{"ID": "n", "Spec": {"Role": "manager"}, "Description": {"Hostname": "h"}, "Status": {"Addr": "192.168.0.1"}, "ManagerStatus": {"Leader": true}}]),
             "/services" => json!([{"ID": "s", "Spec": {"Name": "web", "Mode": {"Replicated": {}}}, "Endpoint": {

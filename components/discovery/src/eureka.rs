@@ -67,7 +67,7 @@ impl Polled for Eureka {
         let document = xml::read(&text)?;
         let root = document.root_element();
         if root.tag_name().name() != "applications" {
-            return Err("the answer is no list of applications".into());
+            return Err("the response is not a list of applications".into());
         }
         let applications = xml::all(root, "application");
         let instances =
@@ -119,7 +119,7 @@ mod tests {
     use crate::tried::{arguments, shown};
 
     #[tokio::test]
-    async fn instances_are_found() {
+    async fn discovers_instances() {
         let answered = r#"<applications><versions__delta>1</versions__delta><application><name>WEB</name><instance>
             <instanceId>web-1</instanceId><hostName>h</hostName><status>UP</status><port enabled="true">8080</port>
             <dataCenterInfo class="x"><name>MyOwn</name><metadata><zone>a</zone></metadata></dataCenterInfo>

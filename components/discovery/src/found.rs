@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_taken_from_an_answer() {
+    fn builds_labels_from_json_response() {
         let answer = json!({"a": {"b": 4.0}, "none": null, "tags": ["x", "y"], "labels": {"k-1": true}, "list": [{"k": "a.b", "v": 1}]});
         let mut found = Found::new("__meta_x_");
         found.take(&answer, &[("b", "/a/b"), ("none", "/none"), ("absent", "/absent")]);

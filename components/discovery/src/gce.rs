@@ -82,7 +82,7 @@ impl Polled for Gce {
         let pages = self.api.pages(first, patience(self.interval()), next).await?;
         // The API omits an empty list, so validate the response by its `kind`.
         if pages.iter().any(|page| at(page, "/kind") != "compute#instanceList") {
-            return Err("the answer is no list of instances".into());
+            return Err("the response is not a list of instances".into());
         }
         let instances = pages.iter().filter_map(|page| page["items"].as_array()).flatten();
         Ok(instances.filter_map(|instance| self.target(instance)).collect())
@@ -131,7 +131,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn instances_of_all_pages_are_found() {
+    async fn discovers_instances_across_pages() {
         let server = served(|path| match path {
             "/projects/p/zones/z/instances?maxResults=500&filter=labels.a%3D1" => json!({"kind": "compute#instanceList", "nextPageToken": "t"}),
             "/projects/p/zones/z/instances?maxResults=500&filter=labels.a%3D1&pageToken=t" => json!({"kind": "compute#instanceList", "items": [{

@@ -147,7 +147,7 @@ impl Hetzner {
     /// (<https://robot.hetzner.com/doc/webservice/en.html#get-server>).
     async fn of_robot(&self) -> Answered {
         let servers = self.api.get(&["server"], "", patience(self.interval())).await?;
-        let servers = servers.as_array().ok_or("the answer is no list of servers")?;
+        let servers = servers.as_array().ok_or("the response is not a list of servers")?;
         Ok(servers.iter().filter_map(|server| server.get("server")).map(|s| self.robot_target(s)).collect())
     }
 
@@ -182,7 +182,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn both_products_are_asked_in_their_own_way() {
+    async fn discovers_cloud_and_robot_servers() {
         let server = served(|path| match path {
             "/servers?per_page=50" => json!({"servers": [], "meta": {"pagination": {"next_page": 2}}}),
             "/servers?per_page=50&page=2" => json!({"servers": [{

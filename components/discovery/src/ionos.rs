@@ -35,7 +35,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.datacenter_id.is_empty() {
-            return Err("datacenter_id can't be empty".to_owned());
+            return Err("datacenter_id must not be empty".to_owned());
         }
         check_interval(self.refresh_interval)
     }
@@ -60,7 +60,7 @@ impl Polled for Ionos {
     }
 
     fn source(&self) -> String {
-        format!("the data center {}", self.arguments.datacenter_id)
+        format!("data center {}", self.arguments.datacenter_id)
     }
 
     /// Lists servers at a depth of 3, which includes their interfaces
@@ -127,7 +127,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn servers_with_an_address_are_found() {
+    async fn discovers_servers_that_have_an_address() {
         let nic = |name: Value, ips: Value| json!({"properties": {"name": name, "ips": ips}});
         let answer = json!({"id": "dc/servers", "items": [
             {"id": "a", "metadata": {"state": "AVAILABLE"}, "properties": {"name": "web", "bootCdrom": null}, "entities": {

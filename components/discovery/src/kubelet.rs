@@ -61,7 +61,8 @@ impl Discovery for Kubelet {
     /// Returns the permission that the kubelet checks for its clients (see "Kubelet
     /// authentication/authorization" in the Kubernetes documentation, and KEP 2862).
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
-        let note = "before Kubernetes 1.33 it is nodes/proxy, which allows commands in containers too";
+        let note =
+            "before Kubernetes 1.33, use nodes/proxy, which also allows running commands in containers";
         let pods = Permission::watch("", "nodes/pods", Place::Everywhere);
         vec![Permission { verbs: &["get"], note, ..pods }]
     }
@@ -82,7 +83,7 @@ impl Discovery for Kubelet {
 
     async fn refresh(&mut self, (): &()) -> Refreshed {
         let pods = tokio::time::timeout(PATIENCE, self.pods()).await;
-        match pods.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}"))) {
+        match pods.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}"))) {
             Ok(pods) => {
                 let namespaces = &self.arguments.namespaces;
                 let is_wanted = |pod: &&Pod| {
@@ -109,13 +110,15 @@ impl Kubelet {
             StatusCode::OK => {}
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 return Err(format!(
-                    "the kubelet answers {}; give it a token (bearer_token_file) of an account that may get nodes/pods, or before Kubernetes 1.33 nodes/proxy",
+                    "the kubelet returned {}; set bearer_token_file to the token of an account that can \
+                     get nodes/pods (nodes/proxy before Kubernetes 1.33)",
                     response.status()
                 ));
             }
-            status => return Err(format!("the kubelet answers {status}")),
+            status => return Err(format!("the kubelet returned {status}")),
         }
         let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| error.to_string())?;
-        kubernetes::object::list(&body).map_err(|error| format!("the answer is no list of pods: {error}"))
+        kubernetes::object::list(&body)
+            .map_err(|error| format!("the response is not a list of pods: {error}"))
     }
 }

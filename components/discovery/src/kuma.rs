@@ -124,7 +124,7 @@ mod tests {
     use crate::tried::{arguments, shown};
 
     #[tokio::test]
-    async fn data_planes_stay_until_there_are_news() {
+    async fn keeps_targets_until_version_changes() {
         let answered = json!({"version_info": "v1", "nonce": "n", "resources": [{"mesh": "m", "service": "s", "labels": {"team": "a"},
             "targets": [{"name": "d", "scheme": "http", "address": "10.0.0.1:5670", "metrics_path": "/metrics", "labels": {"zone": "z"}}]}]});
         let asked = AtomicUsize::new(0);

@@ -167,7 +167,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn instances_have_the_details_of_their_addresses() {
+    async fn instances_have_address_details() {
         let server = served(|path| match path {
             "/linode/instances?page_size=500" => json!({"data": [], "page": 1, "pages": 2}),
             "/linode/instances?page_size=500&page=2" => json!({"page": 2, "pages": 2, "data": [{

@@ -35,7 +35,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.servers.is_empty() {
-            return Err("servers must name one server at least".to_owned());
+            return Err("servers must not be empty".to_owned());
         }
         let tokens = usize::from(!self.auth_token.is_empty()) + usize::from(!self.auth_token_file.is_empty());
         if tokens > 1 {
@@ -158,7 +158,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn each_port_of_each_task_is_found() {
+    async fn discovers_each_port_of_each_task() {
         let server = served(|path| match path {
             "/v2/apps?embed=apps.tasks" => json!({"apps": [
                 {"id": "/own", "labels": {"a": "b"}, "tasks": [{"id": "t1", "host": "h1", "ports": [31000]}, {"id": "t2", "host": "h2", "ports": [32000]}]},

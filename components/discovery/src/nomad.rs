@@ -75,7 +75,7 @@ impl Polled for Nomad {
     async fn find(&mut self) -> Answered {
         let this = &*self;
         let lists = self.get(&["v1", "services"], &self.arguments.namespace).await?;
-        let lists = lists.as_array().ok_or("the answer is no list of services")?;
+        let lists = lists.as_array().ok_or("the response is not a list of services")?;
         let names: Vec<(String, String)> = lists
             .iter()
             .flat_map(|list| {
@@ -126,7 +126,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn the_instances_of_each_service_are_found() {
+    async fn discovers_instances_of_each_service() {
         let server = served(|path| match path {
             "/v1/services?namespace=*&region=global&stale=true" => {
                 json!([{"Namespace": "shop", "Services": [{"ServiceName": "my web", "Tags": []}]}])

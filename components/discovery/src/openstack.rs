@@ -102,7 +102,7 @@ impl Arguments {
             |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok()).unwrap_or_default();
         self.identity_endpoint = variable(&["OS_AUTH_URL"]);
         if self.identity_endpoint.is_empty() {
-            return Err("identity_endpoint is needed, or the variable OS_AUTH_URL".to_owned());
+            return Err("set identity_endpoint or the OS_AUTH_URL environment variable".to_owned());
         }
         self.username = variable(&["OS_USERNAME"]);
         self.userid = variable(&["OS_USERID", "OS_USER_ID"]);
@@ -198,9 +198,9 @@ impl OpenStack {
         let request =
             request.body(self.arguments.who().to_string().into()).map_err(|error| error.to_string())?;
         let answer = self.identity.client.ask(request, patience(self.interval())).await;
-        let answer = answer.map_err(|error| format!("can't log in: {error}"))?;
+        let answer = answer.map_err(|error| format!("authentication failed: {error}"))?;
         let token = answer.headers.get("x-subject-token").and_then(|token| token.to_str().ok());
-        let token = token.ok_or("the identity service has given no token")?.to_owned();
+        let token = token.ok_or("the identity service returned no token")?.to_owned();
         let catalog = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
         let headers = vec![(HeaderName::from_static("x-auth-token"), token)];
         let api = Api { client: self.identity.client.clone(), url: self.identity.url.clone(), headers };
@@ -237,8 +237,7 @@ impl Cloud<'_> {
             at(endpoint, "/interface") == availability.as_str()
                 && [at(endpoint, "/region_id"), at(endpoint, "/region")].contains(region)
         });
-        let found = found
-            .ok_or_else(|| format!("there is no {availability} {kind} service in the region {region:?}"))?;
+        let found = found.ok_or_else(|| format!("no {availability} {kind} service in region {region:?}"))?;
         // Some clouds include the API version in the endpoint URL.
         let url = at(found, "/url");
         let url = url.trim_end_matches('/');
@@ -370,7 +369,7 @@ mod tests {
     use crate::tried::{arguments, shown};
 
     #[tokio::test]
-    async fn what_each_role_means_is_found() {
+    async fn discovers_targets_for_each_role() {
         let server = Server::start(|request| {
             let host = request.headers()["host"].to_str().unwrap();
             let service = |kind: &str| {

@@ -77,7 +77,7 @@ impl Arguments {
         let known = ENDPOINTS.iter().find(|(name, _)| *name == self.endpoint);
         known.map(|(_, url)| *url).ok_or_else(|| {
             let names: Vec<&str> = ENDPOINTS.iter().map(|(name, _)| *name).collect();
-            format!("endpoint {:?} is none of {}, nor a URL", self.endpoint, names.join(", "))
+            format!("endpoint {:?} must be a URL or one of {}", self.endpoint, names.join(", "))
         })
     }
 }
@@ -153,7 +153,7 @@ impl OvhCloud {
         let request = request.body(Default::default()).map_err(|error| Missing::NoJson(error.to_string()))?;
         let answer = self.api.client.ask(request, patience(self.interval())).await?;
         serde_json::from_slice(&answer.body)
-            .map_err(|error| Missing::NoJson(format!("{}: no JSON: {error}", url.path())))
+            .map_err(|error| Missing::NoJson(format!("{}: invalid JSON: {error}", url.path())))
     }
 
     /// Builds the target for a server. Returns `None` if the server has no address yet.
@@ -218,7 +218,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn servers_of_both_kinds_are_found() {
+    async fn discovers_vps_and_dedicated_servers() {
         let server = served(|path| match path {
             "/auth/time" => json!(1_700_000_000),
             "/vps" => json!(["a"]),

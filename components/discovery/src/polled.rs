@@ -55,7 +55,7 @@ impl<P: Polled> Discovery for Poll<P> {
     type Metrics = Option<IntCounter>;
 
     fn metrics(registry: &Registry) -> Result<Self::Metrics, prometheus::Error> {
-        let help = "Number of failures while asking the service for targets.";
+        let help = "Number of failed requests to the discovery service.";
         P::FAILURES.map(|name| counter(registry, name, help)).transpose()
     }
 
@@ -105,7 +105,7 @@ pub fn cloud_api(
 }
 
 /// Parses the constant URL that is an argument's default.
-#[allow(clippy::unwrap_used, reason = "a constant, which each test reads")]
+#[allow(clippy::unwrap_used, reason = "the URL is a constant that the tests parse")]
 pub fn constant(url: &'static str) -> HttpUrl {
     url.parse().unwrap()
 }
@@ -122,7 +122,7 @@ pub fn list<'a>(answer: &'a Value, name: &str) -> Result<&'a [Value], String> {
     match answer.get(name) {
         Some(Value::Array(items)) => Ok(items),
         Some(Value::Null) => Ok(&[]),
-        _ => Err(format!("the answer has no list {name:?}")),
+        _ => Err(format!("the response has no list {name:?}")),
     }
 }
 

@@ -98,7 +98,7 @@ impl Discovery for Processes {
                 targets: Some(joined(processes, &self.arguments.join)),
                 remark: match hidden {
                     0 => String::new(),
-                    count => format!("{count} processes of other users can't be looked at"),
+                    count => format!("no permission to inspect {count} processes of other users"),
                 },
                 ..Refreshed::default()
             },
@@ -224,7 +224,7 @@ mod tests {
     const A: &str = "7edda1de1e0d1d366351e478359cf5fa16bb8ab53063a99bb119e56971bfb7e2";
 
     #[tokio::test]
-    async fn this_process_is_found() {
+    async fn discovers_current_process() {
         let config = "discover_config {\nuid = true\nusername = true\ncgroup_path = true\n}";
         let arguments = syntax::decode_str(config, &syntax::Scope::new()).unwrap();
         let found = Processes::new(arguments).unwrap().refresh(&()).await.targets.unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn containers_are_told_by_their_cgroups() {
+    fn extracts_container_id_from_cgroup() {
         for line in [
             format!("12:cpuset:/kubepods/burstable/pod471203d1/{A}"),
             format!("0::/system.slice/docker-{A}.scope"),
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn processes_get_the_labels_of_their_container() {
+    fn processes_inherit_container_labels() {
         let labels = |pairs: &[(&str, &str)]| pairs.iter().copied().collect::<Labels>();
         let in_pod = format!("containerd://{A}");
         let containers = [

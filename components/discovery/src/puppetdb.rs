@@ -42,7 +42,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.query.trim().is_empty() {
-            return Err("query can't be empty".to_owned());
+            return Err("query must not be empty".to_owned());
         }
         check_interval(self.refresh_interval)
     }
@@ -78,7 +78,7 @@ impl Polled for PuppetDb {
         let body = json!({"query": self.arguments.query}).to_string().into();
         let answer = self.api.client.ask(request.body(body)?, patience(self.interval())).await?;
         let found: Vec<Value> = serde_json::from_slice(&answer.body)
-            .map_err(|error| format!("the answer is no list of resources: {error}"))?;
+            .map_err(|error| format!("the response is not a list of resources: {error}"))?;
         Ok(found.iter().map(|resource| self.target(resource)).collect())
     }
 }
@@ -129,7 +129,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn resources_are_found_with_their_parameters() {
+    async fn discovers_resources_with_parameters() {
         let server = served(|path| match path {
             "/db/pdb/query/v4" => json!([{"certname": "web.example", "type": "Class", "title": "Apache", "exported": false, "tags": ["a", "b"],
                 "parameters": {"port": 80, "mod::ssl": {"on": true}, "names": ["x", "y"], "none": null}}]),

@@ -79,7 +79,7 @@ impl Component for Relabel {
                         self.report(&context);
                     }
                     Err(error) => {
-                        context.health().update_failed(format!("the last good rules stay: {error}"));
+                        context.health().update_failed(format!("keeping the previous rules: {error}"));
                     }
                 },
                 Event::Debug(reply) => reply.send(&self.info),

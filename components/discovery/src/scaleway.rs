@@ -269,7 +269,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn instances_and_bare_metal_servers_are_found() {
+    async fn discovers_instances_and_bare_metal_servers() {
         let server = served(|path| match path {
             "/instance/v1/zones/fr-par-1/servers?project=p&tags=a%2Cb&per_page=100&page=1" => json!({"servers": [
                 {"id": "1", "name": "web", "zone": "fr-par-1", "public_ip": {"address": "203.0.113.1", "family": "inet"}, "public_ips": [{"address": "203.0.113.1", "family": "inet"}], "tags": ["a", "b"]},

@@ -133,7 +133,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn containers_and_their_machines_are_found() {
+    async fn discovers_containers_and_compute_nodes() {
         let server = served(|path| match path {
             "/discover?groups=a%2Cb" => {
                 json!({"containers": [{"vm_uuid": "1", "vm_alias": "web", "groups": ["a"]}]})

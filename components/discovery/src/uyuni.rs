@@ -98,7 +98,7 @@ impl Uyuni {
         let endpoints = self.call("system.monitoring.listEndpoints", &[session.clone(), ids.clone()]).await?;
         let networks = self.call("system.getNetworkForSystems", &[session, ids]).await?;
         let networks = by(&networks, "/system_id");
-        let endpoints = endpoints.as_array().ok_or("the answer is no list of endpoints")?;
+        let endpoints = endpoints.as_array().ok_or("the response is not a list of endpoints")?;
         let target = |endpoint: &Value| {
             let id = at(endpoint, "/system_id");
             let (network, groups) = (networks.get(&id), groups.get(&id));
@@ -139,7 +139,7 @@ impl Uyuni {
         let Arguments { username, password, .. } = &self.arguments;
         let who = [json!(username), json!(password.expose()), json!(SESSION)];
         let session =
-            self.call("auth.login", &who).await.map_err(|error| format!("can't log in: {error}"))?;
+            self.call("auth.login", &who).await.map_err(|error| format!("authentication failed: {error}"))?;
         self.session = Some((session.clone(), Instant::now() + Duration::from_secs(SESSION / 2)));
         Ok(session)
     }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn monitored_systems_are_found_in_one_session() {
+    async fn discovers_monitored_systems_with_one_session() {
         let member =
             |name: &str, value: &str| format!("<member><name>{name}</name><value>{value}</value></member>");
         let list = |members: String| {

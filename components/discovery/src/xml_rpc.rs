@@ -41,9 +41,9 @@ pub fn answer(text: &str) -> Result<Value, String> {
     let document = xml::read(text)?;
     let root = document.root_element();
     if let Some(fault) = xml::child(root, "fault/value") {
-        return Err(read(fault)["faultString"].as_str().unwrap_or("refused").to_owned());
+        return Err(read(fault)["faultString"].as_str().unwrap_or("the server rejected the call").to_owned());
     }
-    xml::child(root, "params/param/value").map(read).ok_or_else(|| "the answer has no value".to_owned())
+    xml::child(root, "params/param/value").map(read).ok_or_else(|| "the response has no value".to_owned())
 }
 
 fn read(value: Node<'_>) -> Value {
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_is_written_and_a_refusal_read() {
+    fn encodes_call_and_decodes_fault() {
         assert_eq!(
             call("m", &[json!("a<&"), json!([1])]),
             "<?xml version=\"1.0\"?><methodCall><methodName>m</methodName><params><param><value><string>a&lt;&amp;</string></value></param>\

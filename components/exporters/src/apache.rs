@@ -69,20 +69,20 @@ impl Exporter for Apache {
         let answer = self.client.ask(request, crate::left(scrape)).await;
         // A server that responds with an error status still counts as up.
         let is_up = !matches!(answer, Err(NoAnswer::Failed(_)));
-        out.gauge("apache_up", "Whether the server has answered.").one(f64::from(u8::from(is_up)));
+        out.gauge("apache_up", "Whether the Apache server responded.").one(f64::from(u8::from(is_up)));
         match answer {
             Ok(answer) => {
                 let page = String::from_utf8_lossy(&answer.body);
                 if page.trim_start().starts_with('<') {
-                    out.trouble(format!("{} is a page for people: add ?auto to scrape_uri", self.url));
+                    out.trouble(format!("{} returned HTML; add ?auto to scrape_uri", self.url));
                 }
                 show(&page, out);
             }
             Err(error) => {
-                out.trouble(format!("Apache's status can't be read: {error}"));
+                out.trouble(format!("failed to read the Apache status page: {error}"));
                 let mut failures = self.failures.lock();
                 *failures += 1.0;
-                out.counter("apache_exporter_scrape_failures_total", "Scrapes that have failed.")
+                out.counter("apache_exporter_scrape_failures_total", "Total number of failed scrapes.")
                     .one(*failures);
             }
         }
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_page_becomes_metrics() {
+    fn status_page_is_converted_to_metrics() {
         let page = "ServerVersion: Apache/2.4.72 (Debian)\nServerMPM: event\nTotal Accesses: 3\nCPUUser: .5\n\
             CPUChildrenUser: .25\nScoreboard: __W.\nProxyBalancer[0]Name: balancer://a\n\
             ProxyBalancer[0]Worker[0]Name: https://b:1\nProxyBalancer[0]Worker[0]Status: Init Ok\n\

@@ -120,10 +120,10 @@ impl Exporter for Consul {
             self.keys(scrape, out).await,
         ];
         for error in parts.iter().filter_map(|part| part.as_ref().err()) {
-            out.trouble(format!("a part of Consul's metrics is missing: {error}"));
+            out.trouble(format!("failed to collect some Consul metrics: {error}"));
         }
         let is_up = parts.iter().all(Result::is_ok);
-        out.gauge("consul_up", "Whether all questions were answered.").one(f64::from(u8::from(is_up)));
+        out.gauge("consul_up", "Whether all requests to Consul succeeded.").one(f64::from(u8::from(is_up)));
         component::exporter::build_info("consul_exporter", out);
         Ok(())
     }
@@ -146,18 +146,18 @@ impl Consul {
 
     async fn cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
         let peers = self.get(&["status", "peers"], "", scrape).await?;
-        out.gauge("consul_raft_peers", "Servers of the cluster.").one(len(&peers));
+        out.gauge("consul_raft_peers", "Number of Raft peers (servers) in the cluster.").one(len(&peers));
         let leader = self.get(&["status", "leader"], "", scrape).await?;
         let has_leader = leader.as_str().is_some_and(|leader| !leader.is_empty());
         out.gauge("consul_raft_leader", "Whether the cluster has a leader.")
             .one(f64::from(u8::from(has_leader)));
         let nodes = self.get(&["catalog", "nodes"], self.consistency(), scrape).await?;
-        out.gauge("consul_serf_lan_members", "Nodes of the cluster.").one(len(&nodes));
+        out.gauge("consul_serf_lan_members", "Number of nodes in the cluster.").one(len(&nodes));
         Ok(())
     }
 
     async fn members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
-        let help = "Whether a member is alive: 1 alive, 2 leaving, 3 left, 4 failed.";
+        let help = "Status of the member: 1 alive, 2 leaving, 3 left, 4 failed.";
         let members = self.get(&["agent", "members"], "", scrape).await?;
         let family = out.gauge("consul_serf_lan_member_status", help);
         for member in all(&members) {
@@ -176,7 +176,7 @@ impl Consul {
         let services = self.get(&["catalog", "services"], self.consistency(), scrape).await?;
         let names: Vec<&String> =
             services.as_object().into_iter().flat_map(|services| services.keys()).collect();
-        out.gauge("consul_catalog_services", "Services of the cluster.").one(names.len() as f64);
+        out.gauge("consul_catalog_services", "Number of services in the cluster.").one(names.len() as f64);
         if !self.arguments.generate_health_summary {
             return Ok(());
         }
@@ -208,7 +208,7 @@ impl Consul {
                 let is_so = f64::from(u8::from(text(check, "Status") == status));
                 if service.is_empty() {
                     let labels = [("check", id), ("node", node), ("status", status)];
-                    let help = "Whether a check of a node has this result.";
+                    let help = "Whether the node health check has this status.";
                     out.more("consul_health_node_status", help, Kind::Gauge).add(&labels, is_so);
                 } else {
                     let labels = [
@@ -218,7 +218,7 @@ impl Consul {
                         ("service_name", service_name),
                         ("status", status),
                     ];
-                    let help = "Whether a check of a service has this result.";
+                    let help = "Whether the service health check has this status.";
                     out.more("consul_health_service_status", help, Kind::Gauge).add(&labels, is_so);
                 }
             }
@@ -248,7 +248,7 @@ impl Consul {
             Err(Missing::NoAnswer(NoAnswer::Refused { status, .. })) if status == 404 => return Ok(()),
             pairs => pairs?,
         };
-        let family = out.gauge("consul_catalog_kv", "Values that are numbers.");
+        let family = out.gauge("consul_catalog_kv", "Numeric values in the key-value store.");
         for pair in all(&pairs) {
             let value = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, text(pair, "Value"));
             let value = value.ok().and_then(|value| String::from_utf8(value).ok()?.parse().ok());

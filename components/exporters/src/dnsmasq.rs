@@ -30,12 +30,12 @@ pub struct Arguments {
 pub struct Dnsmasq(Arguments);
 
 const NUMBERS: [(&str, &str); 6] = [
-    ("cachesize", "Names that the cache can hold."),
-    ("insertions", "Names that were put into the cache."),
-    ("evictions", "Names that were put out before their time."),
-    ("misses", "Queries that were passed on."),
-    ("hits", "Queries that the cache has answered."),
-    ("auth", "Queries for zones of its own."),
+    ("cachesize", "Configured size of the DNS cache."),
+    ("insertions", "Number of DNS cache insertions."),
+    ("evictions", "Number of cache entries evicted before they expired."),
+    ("misses", "Number of queries forwarded upstream."),
+    ("hits", "Number of queries served from the cache."),
+    ("auth", "Number of queries for authoritative zones."),
 ];
 
 impl Exporter for Dnsmasq {
@@ -52,8 +52,8 @@ impl Exporter for Dnsmasq {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let asked = tokio::time::timeout_at(scrape.deadline.into(), self.ask(out)).await;
-        if let Err(error) = asked.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
-            out.trouble(format!("dnsmasq at {} can't be asked: {error}", self.0.address));
+        if let Err(error) = asked.unwrap_or_else(|_| Err("request timed out".to_owned())) {
+            out.trouble(format!("failed to query dnsmasq at {}: {error}", self.0.address));
         }
         match tokio::fs::read_to_string(&self.0.leases_file).await {
             Ok(text) => self.show_leases(&text, out),
@@ -69,7 +69,7 @@ impl Dnsmasq {
     async fn ask(&self, out: &mut Families) -> Result<(), String> {
         for (name, help) in NUMBERS {
             for text in texts(&self.0.address, &format!("{name}.bind.")).await? {
-                let value = text.parse().map_err(|_| format!("{name}: {text:?} is no number"))?;
+                let value = text.parse().map_err(|_| format!("{name}: {text:?} is not a number"))?;
                 out.gauge(format!("dnsmasq_{name}"), help).one(value);
             }
         }
@@ -82,9 +82,9 @@ impl Dnsmasq {
                 continue;
             };
             let labels = [("server", server)];
-            let help = "Queries that a server further up got.";
+            let help = "Number of queries sent to the upstream server.";
             out.more("dnsmasq_servers_queries", help, component::exporter::Kind::Gauge).add(&labels, queries);
-            let help = "Queries that it has failed to answer.";
+            let help = "Number of failed queries to the upstream server.";
             out.more("dnsmasq_servers_queries_failed", help, component::exporter::Kind::Gauge)
                 .add(&labels, failed);
         }
@@ -96,9 +96,9 @@ impl Dnsmasq {
     fn show_leases(&self, text: &str, out: &mut Families) {
         let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let leases: Vec<Vec<&str>> = lines.filter(|words| words.len() == 5).collect();
-        out.gauge("dnsmasq_leases", "Addresses that are given out.").one(leases.len() as f64);
+        out.gauge("dnsmasq_leases", "Number of active DHCP leases.").one(leases.len() as f64);
         if self.0.expose_leases {
-            let family = out.gauge("dnsmasq_lease_expiry", "When a lease ends, as a Unix time.");
+            let family = out.gauge("dnsmasq_lease_expiry", "Unix time at which the lease expires.");
             for lease in leases {
                 let names = ["mac_addr", "ip_addr", "computer_name", "client_id"];
                 let labels: Vec<(&'static str, &str)> =
@@ -121,7 +121,8 @@ async fn texts(address: &str, name: &str) -> Result<Vec<String>, String> {
     message.add_query(query);
     let question = message.to_vec().map_err(|error| failed(&error))?;
     let found = tokio::net::lookup_host(address).await.map_err(|error| failed(&error))?;
-    let address = found.into_iter().next().ok_or_else(|| format!("{address} has no address"))?;
+    let address =
+        found.into_iter().next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
     let own = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let socket = UdpSocket::bind(own).await.map_err(|error| failed(&error))?;
     socket.connect(address).await.map_err(|error| failed(&error))?;
@@ -139,5 +140,5 @@ async fn texts(address: &str, name: &str) -> Result<Vec<String>, String> {
         });
         return Ok(texts.flatten().collect());
     }
-    Err("no answer".to_owned())
+    Err("no response".to_owned())
 }

@@ -57,7 +57,7 @@ impl Arguments {
     fn check(&self) -> Result<(), String> {
         let has_token = !self.api_token.is_empty() || !self.api_token_file.is_empty();
         if has_token && self.has_app() {
-            return Err("give a token or a GitHub App, not both".to_owned());
+            return Err("an API token and a GitHub App are mutually exclusive".to_owned());
         }
         self.url().map(drop)
     }
@@ -113,12 +113,12 @@ impl Exporter for Github {
         while let Some((name, answer)) = answers.next().await {
             match answer {
                 Ok(found) => found.iter().for_each(|repository| repository.show(out)),
-                Err(error) => out.trouble(format!("GitHub does not tell of {name}: {error}")),
+                Err(error) => out.trouble(format!("failed to fetch {name} from GitHub: {error}")),
             }
         }
         // GitHub Enterprise may have rate limiting disabled.
         if let Err(error) = api.rates(out).await {
-            out.trouble(format!("GitHub does not tell its limits: {error}"));
+            out.trouble(format!("failed to fetch the GitHub rate limits: {error}"));
         }
         component::exporter::build_info("github_exporter", out);
         Ok(())
@@ -156,7 +156,8 @@ impl Github {
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
         let answer = self.client.ask(request, limit).await.map_err(|error| error.to_string())?;
         let answer: Value = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
-        let token = answer["token"].as_str().ok_or("GitHub gives the App no token")?.to_owned();
+        let token =
+            answer["token"].as_str().ok_or("the GitHub App token response contains no token")?.to_owned();
         *self.token.lock() = Some((Instant::now(), token.clone()));
         Ok(token)
     }
@@ -201,12 +202,12 @@ impl Source {
 
     async fn rates(&self, out: &mut Families) -> Result<(), Missing> {
         let url = format!("{}/rate_limit", self.api.url.as_written().trim_end_matches('/'));
-        let url = url.parse().map_err(|_| Missing::NoJson(format!("{} is no address", self.api.url)))?;
+        let url = url.parse().map_err(|_| Missing::NoJson(format!("{} is not a valid URL", self.api.url)))?;
         let (answer, _) = self.api.at(url, self.limit).await?;
         let names = [
-            ("limit", "Requests that may be made in an hour."),
-            ("remaining", "Requests that are left."),
-            ("reset", "When there are all of them again, as a Unix time."),
+            ("limit", "Number of API requests allowed per hour."),
+            ("remaining", "Number of API requests remaining in the current window."),
+            ("reset", "Unix time at which the rate limit resets."),
         ];
         for (name, help) in names {
             let value = answer
@@ -259,11 +260,11 @@ impl Repository {
         };
         add("stars", "Stars.", &labels, number("stargazers_count"));
         add("forks", "Forks.", &labels, number("forks"));
-        add("watchers", "Those who are told of changes.", &labels, number("subscribers_count"));
+        add("watchers", "Number of watchers.", &labels, number("subscribers_count"));
         add("size_kb", "Size in KiB.", &labels, number("size"));
         // GitHub's count of open issues includes pull requests.
-        add("open_issues", "Issues that are open.", &labels, number("open_issues") - self.pulls);
-        add("pull_request_count", "Pull requests that are open.", &short, self.pulls);
+        add("open_issues", "Number of open issues.", &labels, number("open_issues") - self.pulls);
+        add("pull_request_count", "Number of open pull requests.", &short, self.pulls);
         for release in &self.releases {
             let of = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
             for asset in release["assets"].as_array().into_iter().flatten() {
@@ -277,7 +278,7 @@ impl Repository {
                 let count = asset["download_count"].as_f64().unwrap_or_default();
                 add(
                     "release_downloads",
-                    "Downloads of a file of a release.",
+                    "Number of downloads of the release asset.",
                     &[&short[..], &own].concat(),
                     count,
                 );
@@ -291,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_page_is_found_among_links() {
+    fn next_page_is_parsed_from_link_header() {
         let links = "<https://a/b?page=9>; rel=\"last\", <https://a/b?page=2>; rel=\"next\"";
         assert_eq!(next_page(links), Some("https://a/b?page=2".parse().unwrap()));
         assert_eq!(next_page("<https://a/b?page=1>; rel=\"prev\""), None);

@@ -76,7 +76,7 @@ fn without_login(address: &str) -> String {
 
 /// Splits an address into host and port. The port defaults to `usual`.
 fn host_and_port(address: &str, usual: u16) -> Result<(String, u16), String> {
-    let wrong = || format!("{address:?} is no address: write host:{usual}");
+    let wrong = || format!("invalid address {address:?}; expected host:{usual}");
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
             (host, port.parse().map_err(|_| wrong())?)

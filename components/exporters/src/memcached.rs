@@ -52,8 +52,8 @@ impl Exporter for Memcached {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let deadline = tokio::time::Instant::now() + self.arguments.timeout;
         let asked = tokio::time::timeout_at(deadline.min(scrape.deadline.into()), self.ask(deadline)).await;
-        let asked = asked.unwrap_or_else(|_| Err("no answer in time".to_owned()));
-        let up = out.gauge("memcached_up", "Whether the server has answered.");
+        let asked = asked.unwrap_or_else(|_| Err("request timed out".to_owned()));
+        let up = out.gauge("memcached_up", "Whether the memcached server responded.");
         match asked {
             Ok([general, settings, items, slabs]) => {
                 up.one(1.0);
@@ -64,7 +64,7 @@ impl Exporter for Memcached {
             }
             Err(error) => {
                 up.one(0.0);
-                out.trouble(format!("memcached at {} can't be asked: {error}", self.arguments.address));
+                out.trouble(format!("failed to query memcached at {}: {error}", self.arguments.address));
             }
         }
         component::exporter::build_info("memcached_exporter", out);
@@ -119,7 +119,7 @@ async fn read(io: &mut BufReader<Wire>) -> Result<Stats, String> {
         }
         let Some((name, value)) = text.strip_prefix("STAT ").and_then(|rest| rest.split_once(' ')) else {
             let shown: String = text.chars().take(80).collect();
-            return Err(if shown.is_empty() { "the server has hung up".to_owned() } else { shown });
+            return Err(if shown.is_empty() { "the server closed the connection".to_owned() } else { shown });
         };
         stats.insert(name.to_owned(), value.to_owned());
     }

@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lies_behind_a_server_or_below_one_is_not_prompt() {
+    fn mounts_on_or_below_remote_file_systems_may_block() {
         let mounts = [
             ("/", "ext4"),
             ("/net", "nfs4"),
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn mounts_are_read_as_the_host_sees_them() {
+    fn mount_points_are_relative_to_the_host_root() {
         let line =
             "36 35 98:0 / /host/my\\040disk rw,noatime shared:1 master:2 - ext4 /dev/sda1 ro,errors=continue";
         let found = Mount::read(line, Path::new("/host")).unwrap();

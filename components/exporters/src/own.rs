@@ -30,7 +30,7 @@ impl Component for ExporterSelf {
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
-        context.health().healthy("serving the own metrics");
+        context.health().healthy("serving the collector's own metrics");
         loop {
             if let Event::Stop(_) = context.next().await {
                 return Ok(());
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_handler_serves_metrics_and_nothing_else() {
+    async fn handler_serves_only_the_metrics_path() {
         let metrics = SelfMetrics {
             exposition: Arc::new(|| "up 1\n".into()),
             memory_addr: "alloy.internal:12345".into(),

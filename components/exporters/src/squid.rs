@@ -28,7 +28,7 @@ impl Arguments {
         let port = self.address.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains('/'));
         match port.map(|(_, port)| port.parse::<u16>()) {
             Some(Ok(_)) => Ok(()),
-            _ => Err("address needs host and port: squid:3128".to_owned()),
+            _ => Err("address must have a host and port, such as squid:3128".to_owned()),
         }
     }
 }
@@ -62,11 +62,11 @@ impl Exporter for Squid {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let counters = self.page("counters", scrape).await;
         if let Err(error) = &counters {
-            out.trouble(format!("Squid's cache manager can't be asked: {error}"));
+            out.trouble(format!("failed to query the Squid cache manager: {error}"));
         }
         let host = self.arguments.address.rsplit_once(':').map_or("", |(host, _)| host);
         let is_up = f64::from(u8::from(counters.is_ok()));
-        out.gauge("squid_up", "Whether the cache manager has answered.").add(&[("host", host)], is_up);
+        out.gauge("squid_up", "Whether the cache manager responded.").add(&[("host", host)], is_up);
         if let Ok(page) = counters {
             show_counters(&page, out);
             show_service_times(&self.page("service_times", scrape).await.unwrap_or_default(), out);
@@ -139,7 +139,7 @@ fn show_service_times(page: &str, out: &mut Families) {
         };
         let Some((percentile, values)) = values.trim().split_once('%') else { continue };
         if let Some(seconds) = first_number(values).filter(|_| KINDS.contains(&&*kind)) {
-            let help = "Service time that so many percent of the last five minutes' requests did not exceed.";
+            let help = "Service time percentile over the last five minutes, in seconds.";
             out.gauge(format!("squid_{kind}_{percentile}"), help).one(seconds);
         }
     }
@@ -192,7 +192,8 @@ fn show_info(page: &str, out: &mut Families) {
         }
     }
     let labels: Vec<(&'static str, &str)> = service.iter().map(|(name, value)| (*name, &**value)).collect();
-    out.gauge("squid_info_service", "Which Squid it is; the value is 1.").add(&labels, 1.0);
+    out.gauge("squid_info_service", "Squid version and build information as labels. The value is always 1.")
+        .add(&labels, 1.0);
 }
 
 /// Parses the leading number of a string such as `12.5%, …`.

@@ -35,7 +35,7 @@ impl<A: Unbuilt> Exporter for Nothing<A> {
     }
 
     fn trouble(&self) -> Option<String> {
-        Some(format!("it is not built, and has no targets; {}", A::INSTEAD))
+        Some(format!("this exporter is not implemented and exports no targets; {}", A::INSTEAD))
     }
 
     fn targets(&self, _: Target) -> Vec<Target> {

@@ -260,7 +260,7 @@ pub struct Windows;
 impl Exporter for Windows {
     const NAME: &'static str = "prometheus.exporter.windows";
     const INSTEAD: Option<&'static str> =
-        Some("run windows_exporter there and scrape it with prometheus.scrape");
+        Some("run windows_exporter on Windows hosts and scrape it with prometheus.scrape");
     type Arguments = Arguments;
 
     fn new(_: &Arguments, _: &Setup) -> Result<Self, BuildError> {
@@ -272,7 +272,7 @@ impl Exporter for Windows {
     }
 
     fn trouble(&self) -> Option<String> {
-        Some("this is no Windows: the target has no metrics".to_owned())
+        Some("this host does not run Windows; the target has no metrics".to_owned())
     }
 
     async fn collect(&self, _: &Scrape, _: &mut Families) -> Result<(), String> {

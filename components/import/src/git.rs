@@ -113,7 +113,7 @@ impl Arguments {
                 "basic_auth is for HTTP; write the repository as https://HOST/PATH.git, or use ssh_key"
             }
             (_, Some(SshKey { username, .. })) if !ssh::is_user(username) => {
-                "username of ssh_key may have letters, digits and ._-+@, and no - in front"
+                "username in ssh_key may contain only letters, digits and ._-+@, and must not start with -"
             }
             _ => return Ok(()),
         };
@@ -162,7 +162,7 @@ impl Remote for Git {
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
         let read = tokio::time::timeout(PATIENCE, self.update()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("not fetched within {PATIENCE:?}")));
+        let read = read.unwrap_or_else(|_| Err(format!("fetch timed out after {PATIENCE:?}")));
         read.map_err(|error| format!("{}: {error}", self.repository.place()))
     }
 }
@@ -218,7 +218,7 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
             *name = format!("{relative}/{name}").trim_start_matches("./").trim_start_matches('/').to_owned()
         });
         if names.is_empty() {
-            return Err(format!("the folder {path} holds no *.alloy files"));
+            return Err(format!("the directory {path} contains no *.alloy files"));
         }
     }
     let read = |name: String| {

@@ -159,7 +159,10 @@ impl RemoteConfig {
             Err(error) => return self.tell(error, context),
         };
         if self.failure.take().is_some() {
-            tracing::info!(component_id = context.setup().id(), "the server answers again");
+            tracing::info!(
+                component_id = context.setup().id(),
+                "the configuration server is reachable again"
+            );
         }
         self.metrics.not_modified.set(i64::from(answer.is_none()));
         if let Some(GetConfigResponse { content, hash, .. }) = answer {
@@ -167,17 +170,21 @@ impl RemoteConfig {
             self.offer(content, context);
         }
         match (&self.server, &*self.status.error_message) {
-            (None, _) => context.health().healthy("no url is set, so nothing is asked"),
-            (_, "") => context.health().healthy("got the configuration"),
+            (None, _) => context.health().healthy("no url is set; polling is disabled"),
+            (_, "") => context.health().healthy("fetched the configuration"),
             (_, error) => context.health().unhealthy(error),
         }
     }
 
     fn tell(&mut self, error: String, context: &Context<Self>) {
         if self.failure.as_ref() != Some(&error) {
-            tracing::error!(component_id = context.setup().id(), error, "what runs stays as it is");
+            tracing::error!(
+                component_id = context.setup().id(),
+                error,
+                "failed to fetch the remote configuration; keeping the current one"
+            );
         }
-        context.health().unhealthy(format!("what runs stays as it is: {error}"));
+        context.health().unhealthy(format!("keeping the current configuration: {error}"));
         self.metrics.failures.inc();
         self.failure = Some(error);
     }
@@ -188,7 +195,7 @@ impl RemoteConfig {
             // As with a local file, empty content is not a valid configuration.
             tracing::warn!(
                 component_id = context.setup().id(),
-                "the server sends an empty configuration; what runs stays"
+                "the server returned an empty configuration; keeping the current one"
             );
             return;
         }

@@ -84,7 +84,7 @@ impl Component for LocalFile {
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let last_accessed = Gauge::new(
             "local_file_timestamp_last_accessed_unix_seconds",
-            "The last successful access in unix seconds",
+            "Time of the last successful read, in seconds since the epoch.",
         )
         .map_err(BuildError::new)?;
         setup.registry().register(Box::new(last_accessed.clone())).map_err(BuildError::new)?;
@@ -142,7 +142,7 @@ impl LocalFile {
                     tracing::error!(
                         component_id = context.setup().id(),
                         error,
-                        "the content of before stays"
+                        "failed to reload the file; keeping the previous content"
                     );
                 }
                 context.health().unhealthy(error.clone());
@@ -157,7 +157,7 @@ fn watch(watcher: &mut Watcher, arguments: &Arguments) {
     let folder =
         (arguments.detector == Detector::Fsnotify).then(|| folder_of(Path::new(&arguments.filename)));
     for blind in watcher.watch(folder) {
-        tracing::debug!(folder = %blind.folder.display(), error = blind.cause, "changes are only seen at poll_frequency");
+        tracing::debug!(folder = %blind.folder.display(), error = blind.cause, "failed to watch the directory; changes are detected only every poll_frequency");
     }
 }
 
@@ -169,9 +169,9 @@ fn read(path: &Path) -> Result<String, String> {
     let mut content = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
     if content.len() as u64 > MAX_FILE {
-        return Err(failed(&format_args!("it is larger than {MAX_FILE} bytes")));
+        return Err(failed(&format_args!("the file is larger than {MAX_FILE} bytes")));
     }
-    let text = syntax::decode_text(&content).map_err(|error| failed(&format_args!("it {error}")))?;
+    let text = syntax::decode_text(&content).map_err(|error| failed(&format_args!("the file {error}")))?;
     Ok(text.into_owned())
 }
 

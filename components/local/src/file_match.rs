@@ -88,8 +88,8 @@ fn find(arguments: &Arguments) -> Refreshed {
     }
     let remark = match &empty[..] {
         [] => String::new(),
-        [one] => format!("no file is like {one}"),
-        [first, others @ ..] => format!("no file is like {first}, nor like {} others", others.len()),
+        [one] => format!("no files match {one}"),
+        [first, others @ ..] => format!("no files match {first} or {} other patterns", others.len()),
     };
     Refreshed { targets: Some(targets), failures, remark }
 }
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_wrong_pattern_costs_no_other() {
+    fn invalid_pattern_does_not_affect_other_patterns() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("a.log"), "").unwrap();
         let pattern = |path: String| Target([("__path__", &*path), ("app", "a")].into_iter().collect());
@@ -111,8 +111,8 @@ mod tests {
             ignore_older_than: Duration::ZERO,
         };
         let found = find(&arguments);
-        assert_eq!((found.failures.len(), found.remark), (1, format!("no file is like {empty}")));
-        let [Target(labels)] = &found.targets.unwrap()[..] else { panic!("one file") };
+        assert_eq!((found.failures.len(), found.remark), (1, format!("no files match {empty}")));
+        let [Target(labels)] = &found.targets.unwrap()[..] else { panic!("expected one file") };
         assert!(labels.get("__path__").unwrap().ends_with("/a.log") && labels.get("app") == Some("a"));
     }
 }

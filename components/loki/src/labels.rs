@@ -85,7 +85,7 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
             return Err(wrong(rest, "a name"));
         }
         let value = after.trim_start().strip_prefix('=').ok_or_else(|| wrong(after, "="))?.trim_start();
-        let (value, after) = split_quoted(value).ok_or_else(|| wrong(value, "a value in quotes"))?;
+        let (value, after) = split_quoted(value).ok_or_else(|| wrong(value, "a quoted value"))?;
         labels.set(&name, &value);
         rest = after.trim_start();
         match rest.strip_prefix(',') {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_written_as_loki_reads_them() {
+    fn labels_are_formatted_for_loki() {
         let labels = [("__tenant_id__", "t"), ("app", "we\"b"), ("path", "C:\\x\n")];
         assert_eq!(text(labels.into_iter()), r#"{app="we\"b", path="C:\\x\n"}"#);
         let labels = [("a.b", "1"), ("a-b", "2"), ("c_d", "3"), ("c.d", "4")];
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_senders_write_is_read() {
+    fn label_sets_from_clients_are_parsed() {
         let pairs = |pairs: &[(&str, &str)]| {
             Ok(pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
         };
@@ -146,18 +146,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_label_set_is_refused_with_its_place() {
+    fn invalid_label_sets_are_rejected_with_their_position() {
         for (text, part) in [
             ("", "expected { at position 1"),
             ("{a}", "expected = at position 3"),
-            ("{a=b}", "expected a value in quotes at position 4"),
-            ("{a=\"b", "expected a value in quotes"),
+            ("{a=b}", "expected a quoted value at position 4"),
+            ("{a=\"b", "expected a quoted value"),
             ("{a=\"b\" c=\"d\"}", "expected , or } at position 8"),
             ("{=\"b\"}", "expected a name"),
             ("{} x", "expected the end"),
             (format!("{{{}}}", "a=\"b\",".repeat(1001)).as_str(), "expected at most 1000 labels"),
-            ("{a:b=\"c\"}", "\"a:b\" can't be a label's name"),
-            ("{\"k8s.pod\"=\"c\"}", "\"k8s.pod\" can't be"),
+            ("{a:b=\"c\"}", "invalid label name \"a:b\""),
+            ("{\"k8s.pod\"=\"c\"}", "invalid label name \"k8s.pod\""),
         ] {
             let error = read(text).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
@@ -166,14 +166,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_value_comes_back(value in "\\PC*|.*") {
+        fn arbitrary_values_round_trip(value in "\\PC*|.*") {
             let written = text([("a", value.as_str())].into_iter());
             let read = parse(&written).unwrap();
             prop_assert_eq!(read.get("a").unwrap_or_default(), value);
         }
 
         #[test]
-        fn no_text_panics(text in ".*") {
+        fn arbitrary_text_does_not_panic(text in ".*") {
             let _ = parse(&text);
         }
     }

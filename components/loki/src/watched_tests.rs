@@ -51,7 +51,7 @@ fn processed(lines: &[&str], wanted: Wanted) -> (Vec<String>, Vec<Passed>, bool)
 }
 
 #[test]
-fn each_line_is_shown_with_what_became_of_it() {
+fn live_debugging_shows_the_outcome_of_each_line() {
     let lines = ["level=info a", "level=debug b", "c"];
     let (out, seen, is_settled) = processed(&lines, Wanted::default());
     assert_eq!((out, is_settled), (vec!["level=info a".to_owned(), "c".to_owned()], true));
@@ -63,7 +63,7 @@ fn each_line_is_shown_with_what_became_of_it() {
 }
 
 #[test]
-fn lines_that_nobody_wants_to_see_keep_their_order() {
+fn unwatched_lines_keep_their_order() {
     let lines: Vec<String> = (0..100).map(|number| format!("line {number}")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     let (out, seen, _) = processed(&lines, Wanted { text: "7".to_owned(), only: Only::All });

@@ -34,7 +34,8 @@ impl Compression {
     pub(crate) fn check_grpc(self) -> Result<(), String> {
         match self {
             Self::Zlib | Self::Deflate => Err(format!(
-                "compression {:?} is nothing that gRPC servers understand; use \"gzip\", \"zstd\", \"snappy\" or \"none\"",
+                "compression {:?} is not supported by gRPC servers; use \"gzip\", \"zstd\", \"snappy\" or \
+                 \"none\"",
                 self.as_str()
             )),
             _ => Ok(()),
@@ -99,7 +100,7 @@ pub struct Tpm {
 
 impl Tpm {
     fn validate(&self) -> Result<(), String> {
-        if self.enabled { Err("keys in a TPM are not supported; use key_file".to_owned()) } else { Ok(()) }
+        if self.enabled { Err("TPM keys are not supported; use key_file".to_owned()) } else { Ok(()) }
     }
 }
 

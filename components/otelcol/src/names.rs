@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_begin_with_a_letter() {
+    fn label_names_are_sanitized() {
         for (name, expected) in
             [("http.method", "http_method"), ("1st", "key_1st"), ("_a", "key_a"), ("__a", "__a"), ("", "")]
         {
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn metrics_say_what_they_are_in() {
+    fn metric_names_get_unit_and_type_suffixes() {
         for (name, unit, shape, is_monotonic, expected) in [
             ("http.server.duration", "ms", Shape::Histogram, false, "http_server_duration_milliseconds"),
             ("requests", "{request}", Shape::Sum, true, "requests_total"),

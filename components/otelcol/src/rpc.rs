@@ -46,14 +46,14 @@ impl Calls {
             metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
         };
         Ok(Self {
-            durations: of("duration_milliseconds", "How long calls of gRPC take.", &LABELS)?,
+            durations: of("duration_milliseconds", "Duration of gRPC calls in milliseconds.", &LABELS)?,
             sizes: [
-                of("request_size_bytes", "Sizes of requests, without compression.", &LABELS[..3])?,
-                of("response_size_bytes", "Sizes of responses.", &LABELS[..3])?,
+                of("request_size_bytes", "Uncompressed size of requests in bytes.", &LABELS[..3])?,
+                of("response_size_bytes", "Size of responses in bytes.", &LABELS[..3])?,
             ],
             messages: [
-                of("requests_per_rpc", "Requests in a call.", &LABELS)?,
-                of("responses_per_rpc", "Responses in a call.", &LABELS)?,
+                of("requests_per_rpc", "Number of request messages per call.", &LABELS)?,
+                of("responses_per_rpc", "Number of response messages per call.", &LABELS)?,
             ],
         })
     }

@@ -215,7 +215,7 @@ impl HttpServer {
 }
 
 fn listening(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServerConfig, String> {
-    let is_wrong = || format!("endpoint {endpoint:?} must be HOST:PORT, as \"0.0.0.0:4317\"");
+    let is_wrong = || format!("endpoint {endpoint:?} must be HOST:PORT, such as \"0.0.0.0:4317\"");
     let (host, port) = endpoint.rsplit_once(':').ok_or_else(is_wrong)?;
     let mut config = HttpServerConfig::defaults().ok_or_else(is_wrong)?;
     config.listen_address = host.trim_start_matches('[').trim_end_matches(']').to_owned();

@@ -144,7 +144,7 @@ impl File {
             let mode =
                 u32::from_str_radix(&arguments.directory_permissions, 8).ok().filter(|mode| *mode <= 0o777);
             let mode =
-                mode.ok_or_else(|| BuildError::new("directory_permissions must be octal, as \"0750\""))?;
+                mode.ok_or_else(|| BuildError::new("directory_permissions must be octal, such as \"0750\""))?;
             // Errors are ignored: the exporter's queue retries and reports disk failures.
             drop(DirBuilder::new().recursive(true).mode(mode).create(&folder));
         } else if !arguments.directory.is_empty() {
@@ -191,7 +191,7 @@ mod tests {
     use crate::exporter::{Retry, SendingQueue};
 
     #[test]
-    fn the_folder_has_its_rights_and_queues_in_it_are_synchronised() {
+    fn directory_permissions_and_fsync_are_applied() {
         let parent = tempfile::tempdir().unwrap();
         let folder = parent.path().join("new");
         let source = format!("directory = {folder:?}\ndirectory_permissions = \"0700\"\nfsync = true");

@@ -108,7 +108,7 @@ fn shifting() {
         let now = intake.stats();
         let known = (now.known - before.known) as f64 / all.len() as f64;
         println!(
-            "round {round}: {:.1} % of series known, {:.1} B per series kept",
+            "round {round}: {:.1} % of series cached, {:.1} B of cache per series",
             100.0 * known,
             now.bytes as f64 / all.len() as f64
         );

@@ -161,7 +161,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn lines_are_in_the_text_format() {
+    fn lines_use_text_format() {
         let mut layout = LayoutBuilder::default();
         layout.push([("__name__", "up")].into_iter()).unwrap();
         layout.push([("__name__", "x"), ("a", "q\"\\\n"), ("b", "2")].into_iter()).unwrap();

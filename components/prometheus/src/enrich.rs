@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_gets_the_labels_of_its_target() {
+    fn series_gets_labels_of_matching_target() {
         let stage = stage("target_to_metric_match = { \"host\" = \"instance\" }");
         assert_eq!(
             stage.enriched(&[("instance", "a")]),
@@ -242,18 +242,18 @@ mod tests {
             stage.enriched(&[("instance", "b"), ("zone", "own")]),
             r#"{host="b", instance="b", zone="z2"}"#
         );
-        assert_eq!(stage.size(), 2.0, "a target without the label is left out");
+        assert_eq!(stage.size(), 2.0, "a target without the match label is skipped");
     }
 
     #[test]
-    fn what_matches_no_target_passes_as_it_is() {
+    fn unmatched_series_passes_unchanged() {
         let stage = stage("target_to_metric_match = { \"host\" = \"instance\" }");
         assert_eq!(stage.enriched(&[("instance", "c")]), r#"{instance="c"}"#);
         assert_eq!(stage.enriched(&[]), "{}");
     }
 
     #[test]
-    fn all_pairs_must_match_and_only_the_wanted_labels_are_copied() {
+    fn all_pairs_must_match_and_only_listed_labels_are_copied() {
         let stage = stage(
             "target_to_metric_match = { \"host\" = \"h\", \"rack\" = \"r\" }\nlabels_to_copy = [\"zone\", \"nowhere\"]",
         );
@@ -263,12 +263,12 @@ mod tests {
         assert_eq!(
             stage.enriched(&[("h", "ar"), ("r", "1")]),
             r#"{h="ar", r="1"}"#,
-            "values do not run together"
+            "key values are delimited"
         );
     }
 
     #[test]
-    fn the_older_arguments_still_work_and_the_newer_takes_precedence() {
+    fn deprecated_arguments_work_but_have_lower_precedence() {
         let copy = "labels_to_copy = [\"zone\"]\n";
         let same = stage(&format!("{copy}target_match_label = \"host\""));
         assert_eq!(same.enriched(&[("host", "a")]), r#"{host="a", zone="z1"}"#);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn without_anything_to_match_by_it_is_refused() {
+    fn missing_match_arguments_are_rejected() {
         let to = MetricsReceiver::new("to");
         assert!(decode("", &to).unwrap_err().contains("at least one match mechanism"));
         assert!(
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn new_targets_change_series_that_were_known() {
+    fn target_update_invalidates_cached_series() {
         let stage = stage("target_to_metric_match = { \"host\" = \"host\" }\nlabels_to_copy = [\"zone\"]");
         assert_eq!(stage.enriched(&[("host", "a")]), r#"{host="a", zone="z1"}"#);
         let mut arguments = decode(

@@ -31,18 +31,21 @@ impl Reporter {
             && !self.merged.swap(true, Ordering::Relaxed)
         {
             self.tell(&format!(
-                "several series become {labels}: of their samples only the first is kept; let the rules keep a label that differs"
+                "multiple series are relabeled to {labels}, so only the first sample is kept; keep a \
+                 label that distinguishes them"
             ));
         }
         if let Some((number, name)) = rules.and_then(Rules::refused_name)
             && !self.refused.swap(true, Ordering::Relaxed)
         {
-            self.tell(&format!("rule {number} is passed over for series for which it would write the label {name:?}: not a valid name"));
+            self.tell(&format!(
+                "rule {number} is skipped for series where it would write the invalid label name {name:?}"
+            ));
         }
     }
 
     fn tell(&self, what: &str) {
-        tracing::warn!(component_id = &*self.component_id, "{what}");
+        tracing::warn!(component_id = &*self.component_id, detail = %what, "relabeling has unintended effects");
         self.health.healthy(format!("{}; {what}", self.health.get().message));
     }
 }

@@ -45,7 +45,7 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.max_cache_size == 0 && self.cache_ttl.is_zero() {
             return Err(
-                "one of max_cache_size and cache_ttl must be greater than 0; leave both out for the defaults"
+                "one of max_cache_size and cache_ttl must be greater than 0; omit both to use the defaults"
                     .to_owned(),
             );
         }
@@ -148,7 +148,7 @@ fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics
     counter("alloy_prometheus_relabel_cache_deletes", "Total number of cache deletes", |stats| {
         stats.deletes
     })?;
-    let merged = "Samples dropped as the rules made their series equal to another one";
+    let merged = "Total number of samples dropped because relabeling made their series identical to another";
     counter("collector_prometheus_relabel_merged_samples_total", merged, |stats| stats.merged)?;
     let cache = cache.clone();
     let size = move || cache.stats().size as i64;
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn series_are_dropped_and_edited_with_their_values() {
+    fn rules_drop_and_modify_series() {
         let Stage { exports, collected, .. } = built(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn who_watches_sees_what_becomes_of_each_series_and_changes_nothing() {
+    fn tap_shows_each_result_without_changing_output() {
         let Stage { exports, collected, setup, .. } = built(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn new_rules_apply_from_the_next_batch_on() {
+    fn new_rules_apply_from_next_batch() {
         let Stage { component, exports, collected, to, setup } = built("");
         exports.receiver.consume(batch());
         let drop_all = "rule {\nsource_labels = [\"__name__\"]\nregex = \".*\"\naction = \"drop\"\n}";
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unchanged_layout_is_handed_on_as_it_is() {
+    fn unchanged_layout_is_forwarded_as_is() {
         let Stage { exports, collected, .. } = built("");
         let batch = batch();
         exports.receiver.consume(batch.clone());
@@ -240,22 +240,23 @@ mod tests {
     }
 
     #[test]
-    fn what_rules_do_to_series_that_nobody_can_have_meant_is_told_once() {
+    fn collisions_and_invalid_names_are_reported_once() {
         let rules = "rule {\nsource_labels = [\"x\"]\ntarget_label = \"$1\"\n}\nrule {\nregex = \"x|__name__\"\naction = \"labeldrop\"\n}";
         let Stage { exports, collected, setup, .. } = built(rules);
         (0..2).for_each(|_| exports.receiver.consume(batch()));
         assert_eq!(collected.batches().iter().map(Batch::len).collect::<Vec<_>>(), [1, 1]);
         let told = setup.health().get().message;
-        assert_eq!(told.matches("several series become {}").count(), 1, "{told}");
+        assert_eq!(told.matches("multiple series are relabeled to {}").count(), 1, "{told}");
         assert_eq!(
-            told.matches("rule 1 is passed over for series for which it would write the label \"1\"").count(),
+            told.matches("rule 1 is skipped for series where it would write the invalid label name \"1\"")
+                .count(),
             1,
             "{told}"
         );
     }
 
     #[test]
-    fn a_cache_without_a_size_needs_a_time() {
+    fn zero_cache_size_requires_ttl() {
         let decode = |source: &str| {
             let scope = Scope::new().with("to", MetricsReceiver::new("to").to_value());
             syntax::decode_str::<Arguments>(&format!("forward_to = [to]\n{source}"), &scope)
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_rules_are_refused_when_decoded() {
+    fn invalid_rules_are_rejected_on_decode() {
         let scope = Scope::new().with("to", MetricsReceiver::new("to").to_value());
         let wrong = "forward_to = [to]\nrule {\nregex = \"(\"\n}";
         assert!(syntax::decode_str::<Arguments>(wrong, &scope).is_err());

@@ -140,7 +140,8 @@ pub struct Ebpf;
 impl Absent for Ebpf {
     const NAME: &'static str = "pyroscope.ebpf";
     const WHY: Why = Why::Missing(
-        "profiles by eBPF are not taken here yet: run Alloy's beside this collector, or let pyroscope.scrape ask the programs that show profiles",
+        "eBPF profiling is not implemented: run Alloy's pyroscope.ebpf next to this collector, or use \
+         pyroscope.scrape for programs that expose pprof endpoints",
     );
     type Arguments = Arguments;
 }

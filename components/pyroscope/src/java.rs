@@ -68,7 +68,8 @@ pub struct Java;
 impl Absent for Java {
     const NAME: &'static str = "pyroscope.java";
     const WHY: Why = Why::Missing(
-        "profiles of Java are not taken here yet: start programs with Pyroscope's Java agent, and let it send to a pyroscope.receive_http",
+        "Java profiling is not implemented: start the programs with Pyroscope's Java agent and point it \
+         at pyroscope.receive_http",
     );
     type Arguments = Arguments;
 }

@@ -41,7 +41,7 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
         let label = label.trim();
         if !is_name(label) {
             return Err(format!(
-                "{label:.200?} in {text:.200?} is no name of a label",
+                "{label:.200?} in {text:.200?} is not a valid label name",
                 label = model::Short(&label),
                 text = model::Short(&text)
             ));
@@ -72,19 +72,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_sdks_are_read_and_written_as_pyroscope_does_it() {
+    fn label_sets_are_parsed_and_formatted_like_pyroscope() {
         let again = |name: &str| parse(name).map(|labels| text(&labels.build()));
         assert_eq!(again("app.cpu").unwrap(), "app.cpu{}");
         assert_eq!(again(" app { zone = a , env=x=y}").unwrap(), "app{env=x=y,zone=a}");
         assert_eq!(again("app{}").unwrap(), "app{}");
-        assert_eq!(again("app{a=1,b=2").unwrap(), "app{a=1}", "it has no end");
+        assert_eq!(again("app{a=1,b=2").unwrap(), "app{a=1}", "an unterminated pair must be ignored");
         assert!(again("{a=b}").unwrap_err().contains("application name"));
         assert!(again("app{a b=c}").unwrap_err().contains("a b"));
     }
 
     proptest::proptest! {
         #[test]
-        fn no_text_panics(name in "\\PC{0,40}") {
+        fn parse_never_panics(name in "\\PC{0,40}") {
             let _ = parse(&name);
         }
     }

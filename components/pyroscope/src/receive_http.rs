@@ -82,7 +82,7 @@ impl Push for ReceiveHttp {
     fn new(_: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let rejected = setup.metrics().counters(
             "collector_receive_http_rejected_profiles_total",
-            "Requests that were not taken, by reason.",
+            "Total number of rejected requests, by reason.",
             &["reason"],
         );
         Ok(Self { rejected: rejected.map_err(BuildError::new)? })
@@ -111,7 +111,7 @@ impl Push for ReceiveHttp {
     }
 
     fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(answer(intake, request))
+        Box::pin(handle_request(intake, request))
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {
@@ -125,11 +125,11 @@ pub struct DebugInfo {
     listening_on: String,
 }
 
-async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
+async fn handle_request(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     let Some(route) = Route::of(request.uri().path()) else {
         return push_source::text(
             StatusCode::NOT_FOUND,
-            "profiles are taken at /push.v1.PusherService/Push and /ingest",
+            "profiles are accepted at /push.v1.PusherService/Push and /ingest",
         );
     };
     let is_json = content_type(request.headers()).starts_with(JSON);
@@ -145,7 +145,7 @@ async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
         }
         Err(refusal) => {
             intake.push.rejected.with_label_values(&[refusal.reason()]).inc();
-            tracing::debug!(component_id = &*intake.id, error = %refusal, "a request was not taken");
+            tracing::debug!(component_id = &*intake.id, error = %refusal, "rejected a request");
             match route {
                 Route::Push => call_error(&refusal),
                 Route::Ingest => refusal.reply(),
@@ -210,7 +210,7 @@ fn content_type(headers: &HeaderMap) -> &str {
 /// Decodes the profiles of a push request.
 fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     let media = content_type(headers).split(';').next().unwrap_or_default().trim();
-    let malformed = |error: &dyn Display| Refusal::Malformed(format!("this is no push request: {error}"));
+    let malformed = |error: &dyn Display| Refusal::Malformed(format!("invalid push request: {error}"));
     let size = body.len();
     let items = || match media {
         JSON => Ok(push_source::json_items(&body)),
@@ -227,7 +227,7 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
             PushRequest::decode(body).map_err(|error| malformed(&error))?
         }
         other => {
-            let text = format!("Content-Type {other:?} is not taken here: send application/proto or {JSON}");
+            let text = format!("unsupported Content-Type {other:?}: send application/proto or {JSON}");
             return Err(Refusal::Unsupported(text));
         }
     };
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_keeps_its_query_and_gets_a_service() {
+    fn upload_keeps_query_and_gets_service_name() {
         let query = "from=1&name=app.cpu%7Benv%3Da+b%7D&until=2&spyName=gospy";
         let profile = ingested(query, &headers("binary/octet-stream"), Bytes::from_static(b"x")).unwrap();
         assert_eq!(profile.labels.to_string(), r#"{__name__="app.cpu", env="a b", service_name="app.cpu"}"#);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_push_may_be_json() {
+    fn push_accepts_json() {
         let body = r#"{"series": [{"labels": [{"name": "__name__", "value": "cpu"}], "samples": [{"rawProfile": "cHByb2Y=", "ID": "7"}]}]}"#;
         let profiles = pushed(&headers("application/json; charset=utf-8"), Bytes::from(body)).unwrap();
         assert_eq!((&profiles[0].body[..], &*profiles[0].id), (&b"pprof"[..], "7"));
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_read_is_refused_with_a_reason() {
+    fn malformed_requests_are_rejected_with_a_reason() {
         let refused = |profile: Result<Profile, Refusal>| profile.unwrap_err().to_string();
         assert!(refused(ingested("from=1", &headers(""), Bytes::new())).contains("name"));
         assert!(refused(ingested("name={a=b}", &headers(""), Bytes::new())).contains("application name"));

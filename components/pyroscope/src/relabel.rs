@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn profiles_are_relabelled_or_dropped() {
+    fn profiles_are_relabeled_or_dropped() {
         let source = r#"
             forward_to = []
             rule {

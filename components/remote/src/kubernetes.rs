@@ -37,7 +37,7 @@ impl Arguments {
     fn check(&self) -> Result<(), String> {
         for (name, text) in [("namespace", &self.namespace), ("name", &self.name)] {
             if text.is_empty() || text.contains('/') {
-                return Err(format!("{name} {text:?} is no name that Kubernetes gives"));
+                return Err(format!("{name} {text:?} is not a valid Kubernetes name"));
             }
         }
         check_intervals(&[("poll_frequency", self.poll_frequency), ("poll_timeout", self.poll_timeout)])
@@ -128,6 +128,6 @@ async fn read<H: Holder>(api: &Arc<Api>, arguments: &Arguments) -> Result<Export
             };
             Err(format!("{} {namespace}/{name}: {refusal}{remedy}", H::KIND))
         }
-        Err(_) => Err(format!("{} {namespace}/{name}: no answer within {poll_timeout:?}", H::KIND)),
+        Err(_) => Err(format!("{} {namespace}/{name}: no response within {poll_timeout:?}", H::KIND)),
     }
 }

@@ -59,7 +59,7 @@ impl Arguments {
             return Err("poll_frequency must be greater than 30s".to_owned());
         }
         if self.client.key.is_empty() != self.client.secret.is_empty() {
-            return Err("client needs both key and secret, or neither".to_owned());
+            return Err("`key` and `secret` in the client block must be set together".to_owned());
         }
         self.url().map(drop)
     }
@@ -67,7 +67,10 @@ impl Arguments {
     fn url(&self) -> Result<HttpUrl, String> {
         let object = self.path.strip_prefix("s3://").and_then(|path| path.split_once('/'));
         let Some((bucket, key)) = object.filter(|(bucket, key)| !bucket.is_empty() && !key.is_empty()) else {
-            return Err(format!("path {:?} is none of an object; write s3://bucket/folder/file", self.path));
+            return Err(format!(
+                "path {:?} does not name an object; use s3://bucket/path/to/file",
+                self.path
+            ));
         };
         let S3Client { endpoint, region, use_path_style, .. } = &self.client;
         let variable = |name| std::env::var(name).ok().filter(|region| !region.is_empty());
@@ -78,8 +81,7 @@ impl Arguments {
             "" => net::aws_endpoint("s3", &region).trim_end_matches('/').to_owned(),
             endpoint => endpoint.trim_end_matches('/').to_owned(),
         };
-        let (scheme, host) =
-            base.split_once("://").ok_or("endpoint is not a URL; write https://host:port")?;
+        let (scheme, host) = base.split_once("://").ok_or("endpoint is not a URL; use https://host:port")?;
         let key = utf8_percent_encode(key, crate::IN_PATH);
         // Like the AWS tools, use path style for IP addresses, which have no subdomains, and for bucket names
         // with dots, which a wildcard certificate does not cover.
@@ -133,10 +135,10 @@ impl Remote for S3 {
         let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, &cloud, ClientOptions::default());
         let metrics = setup.metrics();
-        let errors = metrics.counter("remote_s3_errors_total", "The number of errors while accessing s3");
+        let errors = metrics.counter("remote_s3_errors_total", "Total errors while accessing S3.");
         let last_accessed = metrics.gauge(
             "remote_s3_timestamp_last_accessed_unix_seconds",
-            "The last successful access in unix seconds",
+            "Time of the last successful access, in seconds since the epoch.",
         );
         Ok(Self {
             url: arguments.url()?,
@@ -153,7 +155,7 @@ impl Remote for S3 {
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
         let read = tokio::time::timeout(PATIENCE, self.object()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")));
+        let read = read.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}")));
         let text = read.map_err(|error| {
             self.errors.inc();
             format!("{}: {error}", self.arguments.path)
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_becomes_the_url_of_either_style() {
+    fn path_is_converted_to_virtual_hosted_or_path_style_url() {
         assert_eq!(
             url("path = \"s3://b/a folder/f+1.txt\"\nclient { region = \"eu-west-1\" }"),
             "https://b.s3.eu-west-1.amazonaws.com/a%20folder/f%2B1.txt"
@@ -213,12 +215,12 @@ mod tests {
         let dotted = "path = \"s3://a.b/f\"\nclient { region = \"cn-north-1\" }";
         assert_eq!(url(dotted), "https://s3.cn-north-1.amazonaws.com.cn/a.b/f");
         for wrong in ["s3://b", "s3:///f", "b/f", "https://b/f"] {
-            assert!(url(&format!("path = {wrong:?}")).contains("write s3://bucket/folder/file"), "{wrong}");
+            assert!(url(&format!("path = {wrong:?}")).contains("use s3://bucket/path/to/file"), "{wrong}");
         }
     }
 
     #[test]
-    fn errors_are_told_in_the_services_words() {
+    fn error_code_and_message_are_extracted() {
         let body = "<?xml version=\"1.0\"?><Error><Code>NoSuchKey</Code><Message>The key does not exist.</Message></Error>";
         assert_eq!(reason(body), ": NoSuchKey: The key does not exist.");
         assert_eq!(reason("<html>"), "");

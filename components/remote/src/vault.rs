@@ -92,7 +92,7 @@ impl Arguments {
         }
         self.path.split_once('/').ok_or_else(|| {
             format!(
-                "missing mount path in {:?}; write STORE/SECRET, or give the secret's path as `key`",
+                "missing mount path in {:?}; use MOUNT/SECRET, or set `key` to the secret's path",
                 self.path
             )
         })
@@ -191,7 +191,9 @@ impl Remote for Vault {
             }
         };
         self.reads.inc();
-        let data = answer["data"]["data"].as_object().ok_or_else(|| format!("{path} holds no secret"))?;
+        let data = answer["data"]["data"]
+            .as_object()
+            .ok_or_else(|| format!("the response for {path} contains no secret data"))?;
         let text = |(name, value): (&String, &Value)| Some((name.clone(), Secret::new(value.as_str()?)));
         Ok(Some(Exports { data: data.iter().filter_map(text).collect() }))
     }
@@ -210,7 +212,9 @@ impl Vault {
                 return Ok(self.keep(text, &answer));
             }
         }
-        let [auth] = self.arguments.auth.as_slice() else { return Err("there is no auth block".to_owned()) };
+        let [auth] = self.arguments.auth.as_slice() else {
+            return Err("no auth block is configured".to_owned());
+        };
         let auth = auth.clone();
         let (text, answer) = auth.log_in(self).await?;
         self.logins.inc();
@@ -237,7 +241,7 @@ impl Vault {
         let mut attempt = 0;
         loop {
             let asked = timeout(limit, self.once(&method, path, body.as_ref(), token)).await;
-            let asked = asked.unwrap_or_else(|_| Err((true, format!("no answer within {limit:?}"))));
+            let asked = asked.unwrap_or_else(|_| Err((true, format!("no response within {limit:?}"))));
             match asked {
                 Ok(answer) => return Ok(answer),
                 Err((true, _)) if attempt < max_retries => {

@@ -56,7 +56,7 @@ impl Kubernetes {
         let host_network = match pairs.get("host_network") {
             "" | "false" | "False" | "FALSE" | "f" | "F" | "0" => false,
             "true" | "True" | "TRUE" | "t" | "T" | "1" => true,
-            _ => bail!("--cluster.discover-peers: host_network is neither true nor false"),
+            _ => bail!("--cluster.discover-peers: host_network must be true or false"),
         };
         let namespace = Some(pairs.get("namespace"))
             .filter(|name| !name.is_empty())
@@ -68,7 +68,7 @@ impl Kubernetes {
         };
         access.check(&around).map_err(|error| {
             let remedy =
-                if access == Access::Pod { ", and there is no kubeconfig; give kubeconfig=FILE" } else { "" };
+                if access == Access::Pod { ", and no kubeconfig was found; set kubeconfig=FILE" } else { "" };
             anyhow!("--cluster.discover-peers: {error}{remedy}")
         })?;
         let pods = Query {
@@ -83,14 +83,14 @@ impl Kubernetes {
         let page = tokio::time::timeout(PATIENCE, self.pods.page(&self.api, after)).await;
         match page {
             Ok(page) => page.map_err(|refusal| self.refused(refusal)),
-            Err(_) => Err(failed(format!("the list of pods did not come within {PATIENCE:?}"), AGAIN)),
+            Err(_) => Err(failed(format!("listing pods timed out after {PATIENCE:?}"), AGAIN)),
         }
     }
 
     /// Converts an API error. The message for an invalid selector is omitted, because it quotes the selector.
     fn refused(&self, refusal: Refusal) -> DiscoveryError {
         let Refusal { status, step, message, .. } = refusal;
-        let said = format!("the API server answers {}", status.unwrap_or_default());
+        let said = format!("the API server responded with status {}", status.unwrap_or_default());
         match status {
             Some(401) => failed(
                 said,
@@ -98,9 +98,9 @@ impl Kubernetes {
             ),
             Some(403) => failed(message, right(Pod::RESOURCE, &self.pods.namespace, &["list"])),
             Some(400) => {
-                failed(said, "check label_selector and field_selector: the API server can't read them")
+                failed(said, "check label_selector and field_selector: the API server cannot parse them")
             }
-            Some(410) => failed(format!("{said}: the list changed while it was read"), AGAIN),
+            Some(410) => failed(format!("{said}: the list changed during pagination"), AGAIN),
             Some(404) => failed(said, "check that the address is that of a Kubernetes API server"),
             Some(_) => failed(said, AGAIN),
             None => failed(message, step.map_or(NO_LIST, remedy)),
@@ -109,7 +109,7 @@ impl Kubernetes {
 }
 
 const NO_LIST: &str = "check that the address is that of a Kubernetes API server; if it is, select fewer pods with label_selector";
-const AGAIN: &str = "none needed: it is tried again";
+const AGAIN: &str = "no action needed: the request will be retried";
 
 #[async_trait]
 impl PeerDiscovery for Kubernetes {
@@ -142,10 +142,8 @@ fn failed(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Dis
 fn remedy(step: Step) -> &'static str {
     match step {
         Step::Credentials => "give the pod a service account token (automountServiceAccountToken)",
-        Step::Tls => {
-            "check the certificate of the authority: ca.crt of the service account, or the kubeconfig's"
-        }
-        _ => "check that this node reaches the API server: routes, network policies, a proxy",
+        Step::Tls => "check the CA certificate: ca.crt of the service account, or the one in the kubeconfig",
+        _ => "check that this node can reach the API server: routes, network policies, proxy settings",
     }
 }
 

@@ -47,13 +47,14 @@ pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
             Ok(Some(Arc::new(kubernetes::Kubernetes::new(&pairs, ::kubernetes::Surroundings::of_process())?)))
         }
         "" => bail!(
-            "--cluster.discover-peers names no provider; give provider=k8s, or peers with --cluster.join-addresses"
+            "--cluster.discover-peers: missing provider; set provider=k8s, or list peers with \
+             --cluster.join-addresses"
         ),
         other if ELSEWHERE.contains(&other) => bail!(
-            "--cluster.discover-peers: the provider {other} is not supported, only k8s is; give the peers' DNS name with \
-             --cluster.join-addresses, which is resolved again and again"
+            "--cluster.discover-peers: the provider {other} is not supported, only k8s is; pass the DNS \
+             name of the peers to --cluster.join-addresses, which is resolved periodically"
         ),
-        _ => bail!("--cluster.discover-peers: the provider is not known; only k8s is supported"),
+        _ => bail!("--cluster.discover-peers: unknown provider; only k8s is supported"),
     }
 }
 
@@ -78,13 +79,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_flag_is_no_source() {
+    fn empty_flag_selects_no_provider() {
         assert!(of("").unwrap().is_none());
         assert!(of(" ").unwrap().is_none());
     }
 
     #[test]
-    fn other_sources_are_refused_by_name_and_nothing_else_is_shown() {
+    fn unsupported_providers_are_rejected_without_leaking_arguments() {
         for provider in ELSEWHERE {
             let error = refusal(&format!("provider={provider} secret_access_key=hunter2"));
             assert!(
@@ -93,7 +94,7 @@ mod tests {
             );
         }
         assert!(refusal("secret_access_key=hunter2").contains("provider=k8s"));
-        assert!(refusal("provider=hunter2").contains("not known"));
+        assert!(refusal("provider=hunter2").contains("unknown provider"));
         assert!(refusal("provider=k8s hunter2=x").contains("pair 2"));
     }
 }

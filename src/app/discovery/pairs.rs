@@ -19,20 +19,18 @@ impl Pairs {
             let wrong = |problem: &str| anyhow::anyhow!("--cluster.discover-peers: pair {number} {problem}");
             let (key, after) = word(rest).map_err(wrong)?;
             if key.is_empty() {
-                return Err(wrong("has no key; put values with = in them into double quotes"));
+                return Err(wrong("has no key; double-quote values that contain ="));
             }
             let Some(after) = after.trim_start_matches(' ').strip_prefix('=') else {
-                return Err(wrong(
-                    "has no = after its key; put values with spaces in them into double quotes",
-                ));
+                return Err(wrong("has no = after its key; double-quote values that contain spaces"));
             };
             let after = after.trim_start_matches(' ');
             let (value, after) = word(after).map_err(wrong)?;
             if after.starts_with('=') {
-                return Err(wrong("has a second =; put its value into double quotes"));
+                return Err(wrong("has a second =; double-quote its value"));
             }
             if pairs.iter().any(|(known, _)| *known == key) {
-                return Err(wrong("has a key that was given before"));
+                return Err(wrong("has a duplicate key"));
             }
             pairs.push((key, value));
             rest = after.trim_start_matches(' ');
@@ -53,7 +51,7 @@ impl Pairs {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
             None => Ok(()),
             Some(at) => anyhow::bail!(
-                "--cluster.discover-peers: pair {} has an unknown key; there are {}",
+                "--cluster.discover-peers: pair {} has an unknown key; valid keys: {}",
                 at + 1,
                 known.join(", ")
             ),
@@ -76,12 +74,12 @@ fn word(text: &str) -> Result<(String, &str), &'static str> {
                 Some((_, escaped @ ('"' | '\\'))) => word.push(escaped),
                 Some((_, 'n')) => word.push('\n'),
                 Some((_, 't')) => word.push('\t'),
-                _ => return Err("has an escape that is none of \\\" \\\\ \\n \\t"),
+                _ => return Err("has an invalid escape; valid escapes: \\\" \\\\ \\n \\t"),
             },
             character => word.push(character),
         }
     }
-    Err("has a quote that is not closed")
+    Err("has an unterminated quote")
 }
 
 #[cfg(test)]
@@ -97,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_are_read_as_go_discover_reads_them() {
+    fn parses_pairs_like_go_discover() {
         let expected = owned(&[("provider", "k8s"), ("namespace", "monitoring")]);
         assert_eq!(pairs("provider=k8s namespace=monitoring"), expected);
         assert_eq!(pairs("  provider = k8s   namespace= \"monitoring\" "), expected);
@@ -107,15 +105,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_list_of_pairs_is_refused_by_place_and_not_shown() {
+    fn malformed_pairs_are_reported_by_position_only() {
         for (flag, part) in [
             ("hunter2", "pair 1 has no ="),
             ("a=b hunter2", "pair 2 has no ="),
             ("a=b =hunter2", "pair 2 has no key"),
             ("a=hunter2=b", "pair 1 has a second ="),
-            ("a=\"hunter2", "pair 1 has a quote"),
-            ("a=\"hunter2\\x\"", "pair 1 has an escape"),
-            ("a=hunter2 a=hunter2", "pair 2 has a key that was given before"),
+            ("a=\"hunter2", "pair 1 has an unterminated quote"),
+            ("a=\"hunter2\\x\"", "pair 1 has an invalid escape"),
+            ("a=hunter2 a=hunter2", "pair 2 has a duplicate key"),
         ] {
             let error = Pairs::parse(flag).err().unwrap().to_string();
             assert!(error.contains(part) && !error.contains("hunter2"), "{flag}: {error}");

@@ -52,7 +52,7 @@ impl Services {
         if !is_allowed.map_err(|refusal| refusal.message)? {
             self.state.lock().retry_at = Some(Instant::now() + DENIED_BACKOFF);
             let remedy = right(EndpointSlice::RESOURCE, &namespace, &["list"]);
-            return Err(format!("the API server denies access; {remedy}"));
+            return Err(format!("the API server denied access; {remedy}"));
         }
         // The name of any other Service resolves to a virtual address, whose port may differ from the pods'.
         let labels = format!("kubernetes.io/service-name={name},service.kubernetes.io/headless");
@@ -74,7 +74,8 @@ impl ServiceEndpoints for Services {
             return Vec::new();
         };
         let listed = timeout(TIMEOUT, self.list(name, namespace)).await;
-        let listed = listed.unwrap_or_else(|_| Err(format!("the API server did not respond in {TIMEOUT:?}")));
+        let listed =
+            listed.unwrap_or_else(|_| Err(format!("the API server did not respond within {TIMEOUT:?}")));
         let was_logged = std::mem::replace(&mut self.state.lock().is_logged, listed.is_err());
         if let (Err(cause), false) = (&listed, was_logged) {
             tracing::info!(
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_services_are_looked_up() {
+    fn only_service_names_are_looked_up() {
         assert_eq!(service_of("peers"), Some(("peers", None)));
         for host in ["peers.ns", "peers.ns.svc", "peers.ns.svc.cluster.local.", "_http._tcp.peers.ns.svc"] {
             assert_eq!(service_of(host), Some(("peers", Some("ns"))), "{host}");

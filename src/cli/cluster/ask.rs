@@ -65,16 +65,20 @@ impl Asked {
         let url = format!("{}{path}", base(&self.server));
         let request = http::Request::get(&url)
             .body(Bytes::new().into())
-            .context("--server is neither HOST:PORT nor a URL")?;
+            .context("--server must be HOST:PORT or a URL")?;
         let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
         let answer = tokio::time::timeout(PATIENCE, client.send(request)).await;
         let answer = answer.map_err(|_| {
-            anyhow!("the node did not answer within {PATIENCE:?}: it hangs, or --server is another machine")
+            anyhow!(
+                "the node did not respond within {PATIENCE:?}: it is unresponsive, or --server is the \
+                 wrong address"
+            )
         })?;
-        let answer = answer.map_err(|error| anyhow!("{error}; is --server the address of a node?"))?;
+        let answer =
+            answer.map_err(|error| anyhow!("{error}; check that --server is the address of a node"))?;
         let status = answer.status();
         let body = tokio::time::timeout(WHOLE, read_body(answer, MAX_ANSWER)).await;
-        let body = body.map_err(|_| anyhow!("the node's answer was not whole after {WHOLE:?}"))??;
+        let body = body.map_err(|_| anyhow!("timed out reading the response after {WHOLE:?}"))??;
         if status.is_success() {
             return serde_json::from_slice(&body).map_err(|_| no_collector(path));
         }
@@ -84,7 +88,7 @@ impl Asked {
         match said {
             Some(said) => bail!("{said}"),
             None if status == http::StatusCode::NOT_FOUND => Err(no_collector(path)),
-            None => bail!("--server answered {status} to {path}"),
+            None => bail!("--server responded with {status} for {path}"),
         }
     }
 
@@ -97,7 +101,8 @@ impl Asked {
 
 fn no_collector(path: &str) -> anyhow::Error {
     anyhow!(
-        "--server is no collector: it answers, but has no {path}. Give the address that `collector run` listens on"
+        "--server is not a collector: it does not serve {path}; use the address that `collector run` \
+         listens on"
     )
 }
 
@@ -139,7 +144,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_host_alone_is_one_with_the_port_of_collectors() {
+    fn bare_host_gets_the_default_port() {
         for (server, expected) in [
             ("localhost", "http://localhost:12345"),
             ("10.0.0.1:80", "http://10.0.0.1:80"),
@@ -154,7 +159,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn no_error_shows_a_password() {
+    async fn errors_omit_passwords() {
         let strange = format!("http://me:hunter2@{}", strange("200 OK", "{}").await);
         for server in
             [strange, "http://me:hunter2@not a host".to_owned(), "http://me:hunter2@127.0.0.1:1".to_owned()]
@@ -165,12 +170,12 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_is_no_collector_is_called_so() {
+    async fn other_server_is_reported_as_not_a_collector() {
         for (status, body) in
             [("404 Not Found", "404 page not found\n"), ("200 OK", "<html>"), ("200 OK", "{}")]
         {
             let error = asked(strange(status, body).await).is_collector().await.unwrap_err().to_string();
-            assert!(error.starts_with("--server is no collector"), "{error}");
+            assert!(error.starts_with("--server is not a collector"), "{error}");
         }
     }
 }

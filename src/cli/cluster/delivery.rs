@@ -39,7 +39,7 @@ fn told(endpoints: &Value) -> String {
         let trouble = match (endpoint["healthy"] == true, count("heldSamples")) {
             (false, _) => word("message"),
             (true, 0) => String::new(),
-            (true, held) => format!("{held} wait for earlier ones that another node still has to send"),
+            (true, held) => format!("{held} samples held until another node sends earlier ones"),
         };
         let disk = format!("{:.1} MiB", count("diskBytes") as f64 / f64::from(1 << 20));
         let [waiting, lost] = ["waitingSamples", "lostSamples"].map(|field| count(field).to_string());
@@ -47,7 +47,7 @@ fn told(endpoints: &Value) -> String {
     };
     let mut rows: Vec<_> = endpoints.iter().map(row).collect();
     rows.sort();
-    table(["NODE", "COMPONENT", "ENDPOINT", "WAITING", "BEHIND", "ON DISK", "LOST", "TROUBLE"], rows)
+    table(["NODE", "COMPONENT", "ENDPOINT", "PENDING", "LAG", "ON DISK", "LOST", "PROBLEM"], rows)
 }
 
 #[cfg(test)]
@@ -57,15 +57,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trouble_is_told_only_where_there_is_some() {
+    fn problem_column_is_empty_for_healthy_endpoints() {
         let endpoint = |node: &str, healthy: bool, held: u64| {
             json!({ "node": node, "component": "w", "url": "http://r", "waitingSamples": 12, "heldSamples": held, "diskBytes": 3 << 20, "lostSamples": 0,
                 "behindSeconds": null, "healthy": healthy, "message": "refused" })
         };
-        let expected = "NODE  COMPONENT  ENDPOINT  WAITING  BEHIND  ON DISK  LOST  TROUBLE\n\
-                        n1    w          http://r  12       -       3.0 MiB  0\n\
-                        n2    w          http://r  12       -       3.0 MiB  0     refused\n\
-                        n3    w          http://r  12       -       3.0 MiB  0     7 wait for earlier ones that another node still has to send\n";
+        let expected = "\
+NODE  COMPONENT  ENDPOINT  PENDING  LAG  ON DISK  LOST  PROBLEM
+n1    w          http://r  12       -    3.0 MiB  0
+n2    w          http://r  12       -    3.0 MiB  0     refused
+n3    w          http://r  12       -    3.0 MiB  0     7 samples held until another node sends earlier ones
+";
         assert_eq!(
             told(&json!([endpoint("n2", false, 7), endpoint("n1", true, 0), endpoint("n3", true, 7)])),
             expected

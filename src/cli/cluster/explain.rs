@@ -38,7 +38,7 @@ fn told(data: &Value) -> Result<String, fmt::Error> {
     }
     let rest = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
     if rest > 0 {
-        writeln!(text, "\n{rest} more targets fit; name one of them more closely")?;
+        writeln!(text, "\n{rest} more targets match; use a more specific query")?;
     }
     for (index, dropped) in data["dropped"].as_array().into_iter().flatten().enumerate() {
         writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(word(dropped)))?;
@@ -57,12 +57,12 @@ fn tell(text: &mut String, target: &Value) -> fmt::Result {
     }
     let candidates = target["candidates"].as_array().map_or(&[][..], Vec::as_slice);
     if let Some(first) = candidates.first() {
-        line(text, "because", because(first, zones.is_some()))?;
+        line(text, "reason", because(first, zones.is_some()))?;
         let next: Vec<&str> = candidates[1..].iter().map(|candidate| word(&candidate["node"])).collect();
         line(
             text,
             "next",
-            if next.is_empty() { "nobody: there is no other node".to_owned() } else { next.join(", ") },
+            if next.is_empty() { "none: there is no other node".to_owned() } else { next.join(", ") },
         )?;
         for stranger in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
             line(text, "", format!("{} has not discovered it", word(&stranger["node"])))?;
@@ -72,15 +72,7 @@ fn tell(text: &mut String, target: &Value) -> fmt::Result {
         target["slots"]["intervalMs"].as_u64().unwrap_or(0),
         target["slots"]["phaseMs"].as_u64().unwrap_or(0),
     );
-    line(
-        text,
-        "scraped",
-        format!(
-            "every {}, {} after each full interval, on whichever node",
-            seconds(interval),
-            seconds(phase)
-        ),
-    )?;
+    line(text, "scraped", format!("every {} at offset {}, on any node", seconds(interval), seconds(phase)))?;
     line(text, "key", word(&target["key"]))?;
     way(text, target)?;
     line(text, "labels", labels(&target["labels"]))?;
@@ -97,7 +89,7 @@ fn health(text: &mut String, target: &Value) -> fmt::Result {
     let health = match word(&target["health"]) {
         // There is no owner, or its version does not report health.
         "" | "unknown" => {
-            return line(text, "health", "unknown: it was not scraped yet, or its owner does not tell");
+            return line(text, "health", "unknown: not scraped yet, or its owner does not report health");
         }
         health => health,
     };
@@ -119,7 +111,7 @@ fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
     let mut owners = views.iter().filter(|view| view["stands"] == "held").peekable();
     if owners.peek().is_none() {
         let nobody =
-            if views.is_empty() { "this node: it is in no cluster" } else { "nobody at this moment" };
+            if views.is_empty() { "this node (clustering is disabled)" } else { "currently unassigned" };
         line(text, "node", nobody)?;
     }
     for owner in owners {
@@ -136,10 +128,10 @@ fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
 fn because(candidate: &Value, has_zone: bool) -> String {
     let node = word(&candidate["node"]);
     match word(&candidate["because"]) {
-        "ring" => format!("the ring proposes {node}"),
-        "table" if has_zone => format!("the table of placement names {node}, by load and zone"),
-        "table" => format!("the table of placement names {node}, to even out the load"),
-        "backup" => format!("the table of placement names {node} in place of a node that is not there"),
+        "ring" => format!("the hash ring selects {node}"),
+        "table" if has_zone => format!("the placement table assigns {node}, by load and zone"),
+        "table" => format!("the placement table assigns {node} to balance load"),
+        "backup" => format!("the placement table assigns {node} as the backup for an unavailable node"),
         other => format!("{node}: {other}"),
     }
 }
@@ -190,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_told_with_its_owner_its_way_and_the_line_behind_it() {
+    fn renders_owner_path_and_next_candidates() {
         let target = json!({
             "scrapeUrl": "http://a:1/metrics",
             "scrapePool": "prometheus.scrape.pods",
@@ -225,10 +217,10 @@ http://a:1/metrics  (prometheus.scrape.pods)
   error     connection refused
   node      n1, since 2023-11-14T22:13:20Z: taken over from n0
             n2: being claimed
-  because   the table of placement names n1, to even out the load
+  reason    the placement table assigns n1 to balance load
   next      n0
             n0 has not discovered it
-  scraped   every 15 s, 11.1 s after each full interval, on whichever node
+  scraped   every 15 s at offset 11.1 s, on any node
   key       00000000000000ab
   from      discovery.file.a > discovery.relabel.b > prometheus.scrape.pods
             discovery.relabel.b rule 2 (replace): zone=\"x\"
@@ -236,7 +228,7 @@ http://a:1/metrics  (prometheus.scrape.pods)
   labels    {instance=\"a:1\", job=\"pods\"}
   differs   n2 proposes n2
 
-4 more targets fit; name one of them more closely
+4 more targets match; use a more specific query
 
 discovery.relabel.c drops a:1: rule 1
 ";

@@ -40,11 +40,8 @@ impl Nodes {
             reason::add(&mut nodes, &targets);
         }
         self.asked.print(&nodes[..], |nodes| {
-            let note = if alone {
-                "\nThis node is in no cluster: it scrapes all of its targets itself.\n"
-            } else {
-                ""
-            };
+            let note =
+                if alone { "\nClustering is disabled: this node scrapes all of its targets.\n" } else { "" };
             nodes_table(nodes, &lost) + note
         })
     }
@@ -70,7 +67,7 @@ struct Peer {
     #[serde(default)]
     clock_skew_seconds: Option<f64>,
     /// Nodes before 0.2 omit this field, and are assumed to be clustered.
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     clustered: bool,
     #[serde(default)]
     config_hash: String,
@@ -153,7 +150,7 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
     // Targets without an owner, or whose owner left between the requests.
     let rest = shares.into_iter().map(|(name, (targets, samples))| {
-        let name = if name.is_empty() { "(nobody)" } else { name };
+        let name = if name.is_empty() { "(unowned)" } else { name };
         Node { name: name.to_owned(), targets, samples, ..Node::default() }
     });
     nodes.extend(rest);
@@ -162,7 +159,7 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
 
 fn nodes_table(nodes: &[Node], lost: &[Lost]) -> String {
     let head = [
-        "NODE", "ADDRESS", "STATE", "TARGETS", "SAMPLES", "WORK/S", "KNOWN", "CONFIG", "ZONE", "CLOCK",
+        "NODE", "ADDRESS", "STATE", "TARGETS", "SAMPLES", "LOAD/S", "KNOWN", "CONFIG", "ZONE", "CLOCK",
         "VERSION", "REASON",
     ];
     table(head, nodes.iter().map(row).chain(lost.iter().map(lost_row)).collect())
@@ -225,15 +222,15 @@ mod tests {
     }
 
     #[test]
-    fn each_node_has_its_share_and_what_nobody_scrapes_is_shown() {
+    fn table_lists_node_shares_and_unowned_targets() {
         let target = |owner: &str, samples: u64| json!({ "owner": owner, "samples": samples });
         let targets = [target("n1", 5), target("n1", 6), target("", 0)];
         let expected = "\
-NODE      ADDRESS  STATE          TARGETS  SAMPLES  WORK/S  KNOWN        CONFIG            ZONE  CLOCK     VERSION  REASON
-n1        n1:1     participant    2        11       1.5     3            abcdef            east            1.0
-n2        n2:1     participant    0        0        1.5     2 (differs)  0ff1ce (differs)  east  -0.250 s  1.0
-(nobody)                          1        0
-n3        n3:1     lost 40 s ago
+NODE       ADDRESS  STATE          TARGETS  SAMPLES  LOAD/S  KNOWN        CONFIG            ZONE  CLOCK     VERSION  REASON
+n1         n1:1     participant    2        11       1.5     3            abcdef            east            1.0
+n2         n2:1     participant    0        0        1.5     2 (differs)  0ff1ce (differs)  east  -0.250 s  1.0
+(unowned)                          1        0
+n3         n3:1     lost 40 s ago
 ";
         let lost = Lost { name: "n3".to_owned(), addr: "n3:1".to_owned(), lost_seconds_ago: 40 };
         assert_eq!(nodes_table(&nodes(vec![peer("n2", 2), peer("n1", 3)], &targets), &[lost]), expected);

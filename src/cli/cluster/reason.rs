@@ -22,7 +22,7 @@ pub(super) fn add(nodes: &mut [Node], targets: &[Value]) {
         node.reason = match node.targets {
             0 => Some(of_none(node, targets.len(), workers, total)),
             _ if sum * 100 > share * EVEN_PERCENT => {
-                Some(format!("{} {} % of the cluster's load", count(heavy.len()), sum * 100 / total))
+                Some(format!("{} {}% of the cluster's load", count(heavy.len()), sum * 100 / total))
             }
             _ => None,
         };
@@ -30,22 +30,22 @@ pub(super) fn add(nodes: &mut [Node], targets: &[Value]) {
 }
 
 fn count(targets: usize) -> String {
-    if targets == 1 { "1 target makes".to_owned() } else { format!("{targets} targets make") }
+    if targets == 1 { "1 target accounts for".to_owned() } else { format!("{targets} targets account for") }
 }
 
 fn of_none(node: &Node, targets: usize, workers: usize, total: u64) -> String {
     match (&*node.state, node.known) {
-        ("terminating", _) => "it is leaving and has given its targets away".to_owned(),
-        ("participant", Some(0)) => "it has discovered no targets that are shared".to_owned(),
-        ("participant", _) if node.differs => "it has discovered other targets than the others".to_owned(),
+        ("terminating", _) => "leaving; its targets have been handed over".to_owned(),
+        ("participant", Some(0)) => "discovered no targets in clustered components".to_owned(),
+        ("participant", _) if node.differs => "discovered different targets than the other nodes".to_owned(),
         ("participant", _) if targets < workers => {
             format!("there are fewer targets ({targets}) than nodes ({workers})")
         }
         ("participant", _) if total == 0 => {
-            "no target has been scraped yet, so that nobody knows what they cost".to_owned()
+            "no target has been scraped yet, so target costs are unknown".to_owned()
         }
-        ("participant", _) => "its share comes within a minute after it has joined".to_owned(),
-        _ => "it does not take part yet: its log says what it waits for".to_owned(),
+        ("participant", _) => "receives its share within a minute of joining".to_owned(),
+        _ => "not a participant yet; see its log for the reason".to_owned(),
     }
 }
 
@@ -75,16 +75,16 @@ mod tests {
     }
 
     #[test]
-    fn the_node_of_a_giant_says_so_and_the_others_need_no_reason() {
+    fn only_the_node_with_a_heavy_target_gets_a_reason() {
         let loads = [("a", 84), ("b", 4), ("b", 4), ("c", 4), ("c", 4)];
-        let expected = [Some("1 target makes 84 % of the cluster's load".to_owned()), None, None];
+        let expected = [Some("1 target accounts for 84% of the cluster's load".to_owned()), None, None];
         assert_eq!(reasons(vec![node("a", 1), node("b", 2), node("c", 2)], &targets(&loads)), expected);
     }
 
     #[test]
-    fn several_heavy_targets_are_counted_and_even_loads_are_plain() {
+    fn counts_heavy_targets_and_ignores_even_loads() {
         let loads = [("a", 100), ("a", 100), ("a", 1), ("b", 100), ("c", 99)];
-        let expected = [Some("2 targets make 50 % of the cluster's load".to_owned()), None, None];
+        let expected = [Some("2 targets account for 50% of the cluster's load".to_owned()), None, None];
         assert_eq!(reasons(vec![node("a", 3), node("b", 1), node("c", 1)], &targets(&loads)), expected);
         assert_eq!(
             reasons(vec![node("a", 1), node("b", 1)], &targets(&[("a", 10), ("b", 11)])),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_targets_has_a_reason_whatever_it_is() {
+    fn node_without_targets_always_has_a_reason() {
         let loads = targets(&[("a", 1), ("a", 1), ("a", 1)]);
         let reason = |change: fn(&mut Node)| {
             let mut none = node("b", 0);
@@ -102,9 +102,9 @@ mod tests {
         };
         assert!(reason(|_| {}).contains("within a minute"));
         assert!(reason(|node| node.known = Some(0)).contains("discovered no targets"));
-        assert!(reason(|node| node.differs = true).contains("other targets"));
+        assert!(reason(|node| node.differs = true).contains("different targets"));
         assert!(reason(|node| node.state = "terminating".to_owned()).contains("leaving"));
-        assert!(reason(|node| node.state = "viewer".to_owned()).contains("does not take part yet"));
+        assert!(reason(|node| node.state = "viewer".to_owned()).contains("not a participant yet"));
         let few = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5)]));
         assert_eq!(few[1].as_deref(), Some("there are fewer targets (1) than nodes (2)"));
     }

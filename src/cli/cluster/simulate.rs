@@ -32,7 +32,7 @@ impl Simulate {
 
     fn query(&self) -> Result<String> {
         if self.add.is_empty() && self.remove.is_empty() {
-            bail!("say what changes: --add N, --add NAMES or --remove NAMES");
+            bail!("specify a change: --add N, --add NAMES or --remove NAMES");
         }
         let counts: Vec<usize> = self.add.iter().filter_map(|add| add.trim().parse().ok()).collect();
         let add = match counts.len() {
@@ -57,23 +57,23 @@ fn told(data: &Value) -> String {
             load(&after["load"]),
         ]
     });
-    let mut text = table(["NODE", "TARGETS NOW", "THEN", "WORK/S NOW", "THEN"], nodes.collect());
+    let mut text = table(["NODE", "TARGETS NOW", "AFTER", "LOAD/S NOW", "AFTER"], nodes.collect());
     let moves = list("moves");
     let total: u64 = list("nodes").iter().filter_map(|node| node["before"]["load"].as_u64()).sum();
     let moved = data["movedLoad"].as_u64().unwrap_or_default();
     let percent = (moved * 100).checked_div(total).unwrap_or_default();
     let targets = if moves.len() == 1 { "target" } else { "targets" };
-    text.push_str(&format!("\n{} {targets} with {percent} % of the load would move\n", moves.len()));
+    text.push_str(&format!("\n{} {targets} with {percent}% of the load would move\n", moves.len()));
     if !moves.is_empty() {
         let rows = moves.iter().take(MAX_LISTED).map(|step| {
             let target = if word(&step["scrapeUrl"]).is_empty() { &step["key"] } else { &step["scrapeUrl"] };
             [word(target), word(&step["from"]), word(&step["to"]), load(&step["load"])]
         });
         text.push('\n');
-        text.push_str(&table(["TARGET", "FROM", "TO", "WORK/S"], rows.collect()));
+        text.push_str(&table(["TARGET", "FROM", "TO", "LOAD/S"], rows.collect()));
     }
     if moves.len() > MAX_LISTED {
-        text.push_str(&format!("… and {} more; --output json has all\n", moves.len() - MAX_LISTED));
+        text.push_str(&format!("… and {} more; use --output json to list all\n", moves.len() - MAX_LISTED));
     }
     text
 }
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_told_before_and_after_with_what_moves() {
+    fn renders_nodes_before_and_after_with_moves() {
         let data = json!({
             "nodes": [
                 { "name": "n0", "before": { "targets": 3, "load": 6_000 }, "after": { "targets": 2, "load": 3_600 } },
@@ -124,13 +124,13 @@ mod tests {
             "movedLoad": 2_400,
         });
         let expected = "\
-NODE  TARGETS NOW  THEN  WORK/S NOW  THEN
-n0    3            2     100.0       60.0
-n1    -            1     -           40.0
+NODE  TARGETS NOW  AFTER  LOAD/S NOW  AFTER
+n0    3            2      100.0       60.0
+n1    -            1      -           40.0
 
-1 target with 40 % of the load would move
+1 target with 40% of the load would move
 
-TARGET    FROM  TO  WORK/S
+TARGET    FROM  TO  LOAD/S
 http://a  n0    n1  40.0
 ";
         assert_eq!(told(&data), expected);

@@ -15,7 +15,7 @@ pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COL
         let mut line = String::new();
         for (cell, width) in row.iter().zip(&widths) {
             let written = write!(line, "{cell:width$}  ");
-            debug_assert!(written.is_ok(), "a String takes everything");
+            debug_assert!(written.is_ok(), "writing to a String cannot fail");
         }
         text.push_str(line.trim_end());
         text.push('\n');
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_cell_steers_the_terminal() {
+    fn control_characters_are_escaped() {
         let text = table(["A", "B"], vec![["x\x1b[2J\ny".to_owned(), "é".to_owned()]]);
         assert_eq!(text, "A              B\nx\\u{1b}[2J\\ny  é\n");
     }

@@ -87,7 +87,7 @@ impl Targets {
         let known: BTreeSet<&str> = all.iter().flat_map(jobs).collect();
         for job in self.job.iter().filter(|job| !known.contains(job.as_str())) {
             hints.push(format!(
-                "no job is named {job:?}; --job takes a whole job label or component ID: {}",
+                "no job is named {job:?}; --job requires a whole job label or component ID: {}",
                 listed(&known)
             ));
         }
@@ -142,7 +142,7 @@ fn rows(targets: &[Value]) -> String {
         .zip(names(targets))
         .map(|(target, name)| {
             let owner = match text(target, "owner") {
-                nobody if nobody.is_empty() => "(nobody)".to_owned(),
+                nobody if nobody.is_empty() => "(unowned)".to_owned(),
                 owner => owner,
             };
             let [pool, health, error] =
@@ -159,7 +159,7 @@ fn not_scraped(dropped: &[Value]) -> String {
     if dropped.is_empty() {
         return String::new();
     }
-    let mut text = format!("\n{} more can't be scraped:\n", dropped.len());
+    let mut text = format!("\n{} more cannot be scraped:\n", dropped.len());
     for target in dropped.iter().take(MAX_DROPPED) {
         let word = |field: &str| target[field].as_str().unwrap_or_default();
         text.push_str(&format!(
@@ -171,7 +171,7 @@ fn not_scraped(dropped: &[Value]) -> String {
     }
     if dropped.len() > MAX_DROPPED {
         text.push_str(&format!(
-            "… and {} more; /api/v1/targets?state=dropped has all\n",
+            "… and {} more; see /api/v1/targets?state=dropped\n",
             dropped.len() - MAX_DROPPED
         ));
     }
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_of_one_url_are_told_apart_by_their_labels() {
+    fn targets_with_the_same_url_show_their_labels() {
         let of = |shard: &str| {
             let mut target = target("http://a", "n1", 5);
             target["labels"] = json!({ "shard": shard, "job": "j" });
@@ -254,10 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn each_target_has_its_node_and_numbers_are_in_their_order() {
-        let expected = "TARGET       JOB   NODE      HEALTH  SAMPLES  ERROR\n\
-                        http://t/2   node  n1        up      5\n\
-                        http://t/10  node  (nobody)  up      0\n";
+    fn rows_have_owners_and_natural_order() {
+        let expected = "\
+TARGET       JOB   NODE       HEALTH  SAMPLES  ERROR
+http://t/2   node  n1         up      5
+http://t/10  node  (unowned)  up      0
+";
         assert_eq!(rows(&[target("http://t/10", "", 0), target("http://t/2", "n1", 5)]), expected);
         let mut mixed = ["b", "a10", "a9b", "a9", "a09", "", "é1"];
         mixed.sort_by(|one, other| natural(one, other));
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_hold_together() {
+    fn filters_are_combined() {
         let mut down = target("http://a:1/metrics", "n1", 0);
         (down["health"], down["lastError"], down["labels"]) =
             ("down".into(), "connection refused".into(), json!({ "job": "db" }));
@@ -307,16 +309,16 @@ mod tests {
     }
 
     #[test]
-    fn what_can_t_be_scraped_is_listed_with_its_reason() {
+    fn dropped_targets_are_listed_with_reasons() {
         let dropped = json!({ "discoveredLabels": { "address": "a:1" }, "scrapePool": "prometheus.scrape.x", "reason": "no __address__" });
         let text = not_scraped(&vec![dropped; 12]);
         assert!(
             text.starts_with(
-                "\n12 more can't be scraped:\nprometheus.scrape.x: no __address__: {\"address\":\"a:1\"}\n"
+                "\n12 more cannot be scraped:\nprometheus.scrape.x: no __address__: {\"address\":\"a:1\"}\n"
             ),
             "{text}"
         );
-        assert!(text.ends_with("… and 2 more; /api/v1/targets?state=dropped has all\n"), "{text}");
+        assert!(text.ends_with("… and 2 more; see /api/v1/targets?state=dropped\n"), "{text}");
         assert_eq!(not_scraped(&[]), "");
     }
 }

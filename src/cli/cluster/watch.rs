@@ -21,7 +21,7 @@ impl Watch {
     pub(super) async fn answers(&self, ask: impl AsyncFn() -> Result<String>) -> Result<String> {
         let Some(every) = self.watch else { return ask().await };
         if every < SHORTEST {
-            bail!("--watch={every:?} is too often; at least {SHORTEST:?}");
+            bail!("--watch={every:?} is too short; the interval must be at least {SHORTEST:?}");
         }
         loop {
             let text = ask().await.unwrap_or_else(|error| format!("Error: {error:#}\n"));
@@ -46,9 +46,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn how_often_may_be_said_and_not_too_often() {
+    async fn interval_is_optional_and_has_a_minimum() {
         let every = |flag: &str| Line::parse_from(["x", flag, "word"]).watch;
-        assert_eq!(every("--watch").watch, Some(Duration::from_secs(2)), "the word is none of its");
+        assert_eq!(
+            every("--watch").watch,
+            Some(Duration::from_secs(2)),
+            "--watch must not consume the positional argument"
+        );
         assert_eq!(every("--watch=5s").watch, Some(Duration::from_secs(5)));
         let error = every("--watch=1ms").answers(async || Ok(String::new())).await.unwrap_err();
         assert!(error.to_string().contains("at least 100ms"), "{error}");

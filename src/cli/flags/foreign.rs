@@ -55,11 +55,12 @@ impl ForeignFlags {
     pub fn check(&self) -> Result<()> {
         if self.enable_graphql == Some(true) {
             bail!(
-                "--server.http.enable-graphql is not supported yet; leave it out, and ask /api/v0/web/components for the same in JSON"
+                "--server.http.enable-graphql is not supported yet; remove it, and query \
+                 /api/v0/web/components for the same data as JSON"
             );
         }
         if self.enable_graphql_playground == Some(true) {
-            bail!("--server.http.enable-graphql-playground is not supported yet; leave it out");
+            bail!("--server.http.enable-graphql-playground is not supported yet; remove it");
         }
         match self.config_format.as_deref() {
             None | Some("" | "alloy") => Ok(()),
@@ -68,7 +69,7 @@ impl ForeignFlags {
                  (`collector convert --source-format={format} --output=config.alloy FILE`) and run the result"
             ),
             Some(other) => {
-                bail!("--config.format={other} is no known format; leave it out for Alloy's syntax")
+                bail!("--config.format={other} is not a known format; omit the flag for Alloy's syntax")
             }
         }
     }

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn truth_is_spelt_as_in_go_and_nothing_else_is_truth() {
+    fn parses_exactly_the_go_boolean_spellings() {
         for text in ["1", "t", "T", "true", "TRUE", "True"] {
             assert_eq!(go_bool(text), Ok(true), "{text}");
         }
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_have_units_and_a_bound() {
+    fn sizes_accept_units_and_reject_overflow() {
         assert_eq!(byte_size("256MiB"), Ok(256 << 20));
         assert_eq!(byte_size("12"), Ok(12));
         assert_eq!(byte_size("1 KB"), Ok(1000));

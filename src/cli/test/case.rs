@@ -56,7 +56,7 @@ pub fn read(name: &str, text: &str) -> Result<Vec<Case>, String> {
     let reader = Reader { name, scope: &scope };
     let cases: Result<Vec<Case>, String> = file.body.blocks().map(|block| reader.case(block)).collect();
     cases.and_then(
-        |cases| if cases.is_empty() { Err(format!("{name} has no block `test`")) } else { Ok(cases) },
+        |cases| if cases.is_empty() { Err(format!("{name} has no `test` block")) } else { Ok(cases) },
     )
 }
 
@@ -80,9 +80,10 @@ impl Reader<'_> {
     fn check_names(&self, block: &Block, known: &[&str]) -> Result<(), String> {
         let unknown = block.body.attributes().find(|attribute| !known.contains(&&*attribute.name.name));
         match unknown {
-            Some(unknown) => {
-                Err(self.wrong(block, &format!("{} is none of {}", unknown.name.name, known.join(", "))))
-            }
+            Some(unknown) => Err(self.wrong(
+                block,
+                &format!("unknown attribute {}; expected one of {}", unknown.name.name, known.join(", ")),
+            )),
             None => Ok(()),
         }
     }
@@ -91,7 +92,7 @@ impl Reader<'_> {
         let name = match (&*block.full_name(), &block.label) {
             ("test", Some(label)) => label.name.to_string(),
             ("test", None) => return Err(self.wrong(block, "a test needs a name: test \"name\" { … }")),
-            (other, _) => return Err(self.wrong(block, &format!("{other} is no test"))),
+            (other, _) => return Err(self.wrong(block, &format!("unknown block {other}; expected test"))),
         };
         self.check_names(block, &["env"])?;
         let mut case =
@@ -105,7 +106,12 @@ impl Reader<'_> {
                 }
                 "send" => case.sends.push(self.send(inner)?),
                 "expect" => case.expects.push(self.expect(inner)?),
-                other => return Err(self.wrong(inner, &format!("{other} is none of given, send, expect"))),
+                other => {
+                    return Err(self.wrong(
+                        inner,
+                        &format!("unknown block {other}; expected one of given, send, expect"),
+                    ));
+                }
             }
         }
         if let Some(env) = block.body.attributes().find(|attribute| &*attribute.name.name == "env") {
@@ -113,7 +119,7 @@ impl Reader<'_> {
             case.env.extend(variables.map_err(|error| self.wrong(block, &error.to_string()))?);
         }
         if case.expects.is_empty() {
-            return Err(self.wrong(block, "the test expects nothing"));
+            return Err(self.wrong(block, "the test has no expect block"));
         }
         Ok(case)
     }
@@ -141,7 +147,9 @@ impl Reader<'_> {
 
     fn send(&self, block: &Block) -> Result<Send, String> {
         self.check_names(block, &["at", "metrics", "logs", "traces"])?;
-        let at = self.attribute(block, "at").ok_or_else(|| self.wrong(block, "`at` names the receiver"))?;
+        let at = self
+            .attribute(block, "at")
+            .ok_or_else(|| self.wrong(block, "missing `at`, which must name the receiver"))?;
         let mut data = Vec::new();
         for name in DATA {
             if let Some(expression) = self.attribute(block, name) {
@@ -149,7 +157,7 @@ impl Reader<'_> {
             }
         }
         if data.is_empty() {
-            return Err(self.wrong(block, "nothing is sent: write metrics, logs or traces"));
+            return Err(self.wrong(block, "the send block has no data: set metrics, logs or traces"));
         }
         Ok(Send { at: at.clone(), data })
     }
@@ -169,15 +177,17 @@ impl Reader<'_> {
         let mut written = DATA.into_iter().filter_map(|name| Some((name, self.attribute(block, name)?)));
         let (first, second) = (written.next(), written.next());
         if second.is_some() {
-            return Err(self.wrong(block, "one block expects one of metrics, logs and traces"));
+            return Err(self.wrong(block, "an expect block may set only one of metrics, logs and traces"));
         }
-        let (data, written) =
-            first.ok_or_else(|| self.wrong(block, "write the metrics, logs or traces that come"))?;
+        let (data, written) = first
+            .ok_or_else(|| self.wrong(block, "the expect block has no data: set metrics, logs or traces"))?;
         let partial = self.attribute(block, "partial").map(|expression| self.eval(expression)).transpose()?;
         let partial = match partial {
             None | Some(Value::Bool(false)) => false,
             Some(Value::Bool(true)) => true,
-            Some(other) => return Err(self.wrong(block, &format!("partial is true or false, not {other}"))),
+            Some(other) => {
+                return Err(self.wrong(block, &format!("partial must be true or false, got {other}")));
+            }
         };
         let kind = Kind::Lines { at: at.clone(), data, lines: self.text(block, written)?, partial };
         Ok(Expect { place, kind, written: written.span.range() })

@@ -29,7 +29,7 @@ impl Line {
         }
         if let Some(inside) = rest.strip_prefix('{') {
             rest = read_labels(inside, &mut labels)
-                .ok_or_else(|| format!("{text:?} has no labels that can be read"))?;
+                .ok_or_else(|| format!("failed to parse the labels of {text:?}"))?;
         }
         labels.sort();
         let is_metric = labels.iter().any(|(name, _)| name == NAME);
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_read_and_written_alike() {
+    fn lines_round_trip() {
         for (written, shown) in [
             ("up 1", "up 1"),
             ("  m{b=\"x\", a=\"y\"}   2.5", "m{a=\"y\", b=\"x\"} 2.5"),

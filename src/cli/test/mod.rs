@@ -63,7 +63,7 @@ impl Test {
         if outcomes.is_empty() {
             let texts: Vec<String> = self.run.iter().map(|text| format!("{text:?}")).collect();
             anyhow::ensure!(!texts.is_empty(), "the files contain no tests");
-            bail!("no test has {} in its name", texts.join(" or "));
+            bail!("no test name contains {}", texts.join(" or "));
         }
         let failed = outcomes.iter().filter(|outcome| outcome.problem.is_some()).count();
         println!("{} passed, {failed} failed", outcomes.len() - failed);
@@ -89,7 +89,7 @@ impl Test {
         };
         if files.is_empty() {
             let beside = self.config.with_extension(ENDING);
-            bail!("there are no tests for {}: write them into {}", self.config.display(), beside.display());
+            bail!("no tests found for {}: create {}", self.config.display(), beside.display());
         }
         Ok(files)
     }
@@ -180,7 +180,7 @@ fn write(path: &Path, mut text: String, mut edits: Vec<run::Edit>) -> Result<()>
     edits.into_iter().for_each(|edit| text.replace_range(edit.at, &edit.text));
     let changed = syntax::format(&name, &text).unwrap_or(text);
     std::fs::write(path, changed).with_context(|| name.clone())?;
-    println!("{name} has what came");
+    println!("updated {name}");
     Ok(())
 }
 

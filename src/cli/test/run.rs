@@ -73,11 +73,14 @@ async fn tried(
     let source = Source::read(config).map_err(|error| error.to_string())?;
     controller.load(source).await.map_err(|error| error.render(false))?;
     if let Some(id) = case.given.keys().find(|id| controller.exports(id).is_none()) {
-        return Err(format!("`given` has exports of {id}, which the configuration does not have"));
+        return Err(format!("`given` sets exports of {id}, which is not in the configuration"));
     }
     let name = |id: &str| id.rsplit_once('.').map_or(id.to_owned(), |(name, _)| name.to_owned());
     if let Some(id) = case.given.keys().find(|id| stand::is_real(&name(id))) {
-        return Err(format!("`given` has exports of {id}, which runs itself: give what it refers to"));
+        return Err(format!(
+            "`given` sets exports of {id}, which is not mocked: set the exports of the components that it \
+             references"
+        ));
     }
     let mut mismatches = Vec::new();
     for expect in &case.expects {
@@ -97,7 +100,8 @@ async fn tried(
     for (expect, receiver, data, lines, partial) in receivers {
         let came = records.of(&receiver, data).ok_or_else(|| {
             format!(
-                "{}: that component runs itself; expect at the receiver of one that sends data away",
+                "{}: that component is not mocked; set `at` to the receiver of a component that sends \
+                 data to an external system",
                 expect.place
             )
         })?;
@@ -193,7 +197,7 @@ fn read(lines: &str) -> Result<Vec<String>, String> {
 }
 
 fn difference(place: &str, old: &str, new: &str) -> String {
-    unified([&format!("expected at {place}"), "came"], old, new)
+    unified([&format!("expected at {place}"), "actual"], old, new)
 }
 
 fn sent(send: &Send, scope: &Scope) -> Result<(), String> {
@@ -205,15 +209,15 @@ fn sent(send: &Send, scope: &Scope) -> Result<(), String> {
                 "logs" => otlp::Kind::Logs,
                 _ => otlp::Kind::Traces,
             };
-            let bytes =
-                otlp::from_json(kind, text.as_bytes()).map_err(|error| format!("OTLP as JSON: {error}"))?;
+            let bytes = otlp::from_json(kind, text.as_bytes())
+                .map_err(|error| format!("invalid OTLP JSON: {error}"))?;
             receiver.consume(Telemetry::received(kind, bytes.into()).map_err(|error| error.to_string())?);
         } else if let Some(receiver) = at.downcast::<Receiver<Samples>>().filter(|_| kind == "metrics") {
             receiver.consume(batch(text)?);
         } else if let Some(receiver) = at.downcast::<Receiver<Logs>>().filter(|_| kind == "logs") {
             log_lines(&receiver, text)?;
         } else {
-            return Err(format!("{at} takes no {kind}"));
+            return Err(format!("{at} does not accept {kind}"));
         }
     }
     Ok(())
@@ -234,7 +238,8 @@ fn batch(text: &str) -> Result<Batch, String> {
         layout
             .push(labels.filter(|(_, value)| !value.is_empty()))
             .map_err(|_| format!("{line} has too many labels"))?;
-        values.push(line.rest.parse::<f64>().map_err(|_| format!("{line}: {:?} is no number", line.rest))?);
+        values
+            .push(line.rest.parse::<f64>().map_err(|_| format!("{line}: {:?} is not a number", line.rest))?);
     }
     Ok(Batch::new(1, Arc::new(layout.finish()), now().as_millis() as i64, values))
 }

@@ -110,7 +110,7 @@ fn outcomes(config: &str, tests: &str, update: bool) -> (Vec<Option<String>>, St
 }
 
 #[test]
-fn a_test_passes_or_shows_what_came() {
+fn passes_or_prints_the_difference() {
     let (problems, _) = outcomes(CONFIG, TESTS, false);
     assert_eq!(problems[0], None);
     let problem = problems[1].as_deref().unwrap();
@@ -122,7 +122,7 @@ fn a_test_passes_or_shows_what_came() {
 }
 
 #[test]
-fn what_came_can_be_taken_over() {
+fn update_writes_actual_results() {
     let (problems, updated) = outcomes(CONFIG, TESTS, true);
     assert_eq!(problems, [None, None]);
     assert!(updated.contains("`{job=\"web\", level=\"error\"} error: no`"), "{updated}");
@@ -130,7 +130,7 @@ fn what_came_can_be_taken_over() {
 }
 
 #[test]
-fn several_expectations_may_look_at_one_receiver() {
+fn several_expectations_can_share_a_receiver() {
     let expect = |logs: &str| {
         format!("expect {{\nat = loki.write.default.receiver\nlogs = {logs}\npartial = true\n}}\n")
     };
@@ -143,7 +143,7 @@ fn several_expectations_may_look_at_one_receiver() {
 }
 
 #[test]
-fn an_expectation_sees_only_its_own_signal() {
+fn expectation_sees_only_its_own_signal() {
     let config = r#"otelcol.exporter.otlp "a" { client { endpoint = "127.0.0.1:1" } }"#;
     let tests = r#"test "both" {
 	send {
@@ -161,27 +161,30 @@ fn an_expectation_sees_only_its_own_signal() {
 }
 
 #[test]
-fn what_is_wrong_with_a_test_is_told_with_its_place() {
+fn invalid_test_is_reported_with_its_location() {
     for (tests, told) in [
-        ("test \"a\" { }", "c.test:1: the test expects nothing"),
-        ("tset \"a\" { }", "tset is no test"),
+        ("test \"a\" { }", "c.test:1: the test has no expect block"),
+        ("tset \"a\" { }", "unknown block tset"),
         (
             "test \"a\" {\nexpect { at = prometheus.relabel.http.receiver\n metrics = \"a 1\" }\n}",
-            "runs itself",
+            "is not mocked",
         ),
         ("test \"a\" {\nexpect { at = loki.write.other.receiver\n logs = \"a\" }\n}", "other"),
-        ("test \"a\" {\nexpect { value = 1\n equal = 1 }\n}", "equal is none of value, equals"),
+        (
+            "test \"a\" {\nexpect { value = 1\n equal = 1 }\n}",
+            "unknown attribute equal; expected one of value, equals",
+        ),
         (
             "test \"a\" {\nexpect { at = 1\n logs = \"\"\n metrics = \"\" }\n}",
             "one of metrics, logs and traces",
         ),
         (
             "test \"a\" {\ngiven {\nprometheus.relabel \"http\" { }\n}\nexpect {\nvalue = 1\nequals = 1\n}\n}",
-            "runs itself",
+            "is not mocked",
         ),
         (
             "test \"a\" {\ngiven {\ndiscovery.http \"b\" { }\n}\nexpect {\nvalue = 1\nequals = 1\n}\n}",
-            "`given` has exports of discovery.http.b",
+            "`given` sets exports of discovery.http.b",
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();
@@ -198,7 +201,7 @@ fn what_is_wrong_with_a_test_is_told_with_its_place() {
 }
 
 #[test]
-fn results_for_ci_can_hold_any_text() {
+fn junit_output_escapes_text() {
     let outcome = |problem: Option<&str>| Outcome {
         file: "a.test".to_owned(),
         name: "<b>".to_owned(),

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_series_must_match() {
+    fn series_count_must_match() {
         for series in [0, 2] {
             let findings = check(&[(3, 1)], &Expected { series, ..expected() });
             assert_eq!(findings, [format!("expected {series} series, received 1: [\"s\"]")]);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_downtime_permits_missed_scrapes_but_not_lost_samples() {
+    fn downtime_permits_missed_scrapes_but_not_lost_samples() {
         let mut expected = expected();
         expected.downtimes.push(1500..2500);
         assert!(check(&[(1, 1), (4, 2)], &expected).is_empty());

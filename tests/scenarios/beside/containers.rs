@@ -69,7 +69,7 @@ async fn cadvisor() {
     let same = tokio::spawn(async move {
         ready.unwrap();
         for page in [&theirs, &ours] {
-            until("the container is shown", PATIENCE, async || get(page).await.1.contains("name=\"web\""))
+            until("the container is exposed", PATIENCE, async || get(page).await.1.contains("name=\"web\""))
                 .await;
         }
         assert_equal(&theirs, &ours, 100, &DEPARTURES).await;

@@ -158,7 +158,7 @@ async fn locking(port: u16) -> TcpStream {
 }
 
 #[tokio::test]
-async fn postgres_with_a_locked_table_and_a_server_that_hangs() {
+async fn postgres_handles_locked_table_and_unresponsive_server() {
     let (mut bench, port) = (Bench::new(), free_port());
     postgresql(&mut bench, port, "trust").await;
     let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -175,7 +175,7 @@ async fn postgres_with_a_locked_table_and_a_server_that_hangs() {
     bench.collector(&config, None).await;
     bench.until_up("server", "postgres.one", "pg_up{}").await;
     let session = locking(port).await;
-    until("the others go on, and no question is left waiting", PATIENCE, async || {
+    until("other collectors succeed and no query is left waiting", PATIENCE, async || {
         let shown = bench.hasty_scrape("postgres.one").await;
         let success =
             |name: &str| shown.get(&format!("pg_scrape_collector_success{{collector={name}}}")).copied();
@@ -185,7 +185,7 @@ async fn postgres_with_a_locked_table_and_a_server_that_hangs() {
     .await;
     drop(session);
     let page = async || get(&bench.ours("postgres.several")).await.1;
-    until("the server that answers is shown once", PATIENCE, async || {
+    until("the responsive server is exposed once", PATIENCE, async || {
         page().await.matches("\npg_static{").count() == 1
     })
     .await;

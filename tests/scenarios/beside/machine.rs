@@ -13,7 +13,7 @@ fn flags(collectors: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn this_machine() {
+async fn host_metrics_match_node_exporter() {
     let mut bench = Bench::new();
     let more = ["buddyinfo", "cgroups", "interrupts", "meminfo_numa", "sysctl"];
     let config = format!(
@@ -42,7 +42,7 @@ async fn this_machine() {
 /// Each line of the fixture is a path and its content. `\n` is a line break, `{a,b}` expands to several
 /// files, and `#` expands to a unique number.
 #[tokio::test]
-async fn a_machine_with_what_this_one_lacks() {
+async fn synthetic_host_metrics_match_node_exporter() {
     let mut bench = Bench::new();
     let mut numbers = 100..;
     for (paths, text) in include_str!("machine.txt").lines().filter_map(|line| line.split_once(": ")) {
@@ -92,13 +92,13 @@ async fn a_machine_with_what_this_one_lacks() {
 
 /// Rarely changing data is cached between scrapes, but the first scrape after a change must reflect it.
 #[tokio::test]
-async fn changes_of_devices_and_mounts_show_at_once() {
+async fn device_and_mount_changes_appear_in_next_scrape() {
     let bench = Bench::new();
     let own = "unshare --net --mount --pid --fork --kill-child --mount-proc";
     let may =
         bench.program(&format!("{own} sh -c")).arg("command -v ip curl && ip link add type veth").output();
     if !may.await.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: only root can make devices and mounts of its own, with ip and curl");
+        return eprintln!("skipped: creating devices and mounts requires root, ip and curl");
     }
     let script = bench.write("changes.sh", include_str!("changes.sh"));
     let done = bench.program(&format!("{own} sh {script}")).arg(collector()).output().await.unwrap();
@@ -190,7 +190,7 @@ async fn systemd() {
         .args(["--mount", "--cgroup", "mount", "-t", "cgroup2", "none", &bench.path("")])
         .output();
     if !may.await.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: only root can give systemd control groups of its own");
+        return eprintln!("skipped: creating cgroups for systemd requires root");
     }
     start_systemd(&mut bench);
     let address = format!("unix:path={}", bench.path("bus"));
@@ -217,7 +217,7 @@ async fn systemd() {
 }
 
 #[tokio::test]
-async fn a_bus_that_is_missing_or_hangs_fails_systemd_alone() {
+async fn missing_or_hanging_bus_fails_only_systemd_collector() {
     let mut bench = Bench::new();
     let socket = bench.path("bus");
     let config = "prometheus.exporter.unix \"a\" { set_collectors = [\"systemd\", \"uname\"] }";

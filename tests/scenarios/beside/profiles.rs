@@ -39,7 +39,7 @@ struct Profile {
 }
 
 #[tokio::test]
-async fn profiles_of_a_go_program_arrive() {
+async fn go_program_profiles_are_delivered() {
     let (mut bench, relay) = (Bench::new(), free_port());
     let program = bench.reference("node", "--collector.disable-defaults", None).await;
     let program = program.trim_start_matches("http://").trim_end_matches("/metrics");

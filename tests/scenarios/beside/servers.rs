@@ -85,7 +85,7 @@ async fn snmp() {
         bench.reference("snmp", &format!("--config.file={file}"), None).await.replace("metrics", "snmp");
     let asked = |page: &str, module: &str| format!("{page}?target=127.0.0.1:{port}&module={module}");
     let ours = bench.ours("snmp.a");
-    until("snmpd answers", PATIENCE, async || get(&asked(&ours, "system")).await.0 == 200).await;
+    until("snmpd responds", PATIENCE, async || get(&asked(&ours, "system")).await.0 == 200).await;
     for (module, least) in modules {
         assert_same(&asked(&theirs, module), &asked(&ours, module), least, &["snmp_scrape_"]).await;
     }
@@ -158,7 +158,7 @@ async fn dnsmasq() {
         "prometheus.exporter.dnsmasq \"a\" {{\naddress = \"127.0.0.1:{port}\"\nleases_file = {leases:?}\n}}"
     );
     bench.collector(&config, None).await;
-    until("dnsmasq answers", PATIENCE, async || get(&bench.ours("dnsmasq.a")).await.1.contains("cachesize"))
+    until("dnsmasq responds", PATIENCE, async || get(&bench.ours("dnsmasq.a")).await.1.contains("cachesize"))
         .await;
     let shown = scrape(&bench.ours("dnsmasq.a")).await;
     assert_eq!((shown["dnsmasq_cachesize{}"], shown["dnsmasq_leases{}"]), (321.0, 1.0));

@@ -55,7 +55,7 @@ async fn statsd() {
     let lines = LINES.replace(' ', "\n") + "\n";
     for (address, page) in [(&their_address, &theirs), (&own, &ours)] {
         let has = async |count| scrape(page).await.get("last{}") == Some(&count);
-        until("it listens", PATIENCE, async || {
+        until("the exporter is listening", PATIENCE, async || {
             std::net::TcpStream::connect(address)
                 .and_then(|mut stream| stream.write_all(lines.as_bytes()))
                 .is_ok()
@@ -70,7 +70,7 @@ async fn statsd() {
 }
 
 #[tokio::test]
-#[ignore = "builds consul_exporter with Go, and brings Consul from conda-forge"]
+#[ignore = "builds consul_exporter with Go and installs Consul from conda-forge"]
 async fn consul() {
     let (mut bench, [port, raft, lan, wan]) = (Bench::new(), [(); 4].map(|()| free_port()));
     let ports =
@@ -81,7 +81,7 @@ async fn consul() {
         format!("{}/bin/consul agent -dev -bind=127.0.0.1 -config-file={file}", part("consul").await);
     bench.start("server", bench.program(&server));
     let url = format!("http://127.0.0.1:{port}");
-    until("Consul knows itself", PATIENCE, async || {
+    until("Consul has registered itself", PATIENCE, async || {
         get(&format!("{url}/v1/health/service/consul")).await.1.contains("serfHealth")
     })
     .await;
@@ -264,7 +264,7 @@ customNamespace:
 ";
 
 #[tokio::test]
-#[ignore = "builds yet-another-cloudwatch-exporter with Go, and brings moto with pip"]
+#[ignore = "builds yet-another-cloudwatch-exporter with Go and installs moto with pip"]
 async fn cloudwatch() {
     let (mut bench, port, moto) = (Bench::new(), free_port(), part("moto").await);
     let url = format!("http://127.0.0.1:{port}");
@@ -285,6 +285,9 @@ async fn cloudwatch() {
     let flags =
         format!("--listen-address=127.0.0.1:PORT --config.file={}", bench.write("yace.yml", YACE_JOBS));
     let theirs = bench.brought("yace", &flags, &variables).await;
-    until("the reference has looked", PATIENCE, async || get(&theirs).await.1.contains("aws_")).await;
+    until("the reference exporter has polled CloudWatch", PATIENCE, async || {
+        get(&theirs).await.1.contains("aws_")
+    })
+    .await;
     assert_equal(&theirs, &bench.ours("cloudwatch.a"), 9, &["yace_"]).await;
 }

@@ -8,7 +8,7 @@ use crate::support::{PATIENCE, free_port, get, until};
 const JAVA: &str = "java -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 #[tokio::test]
-#[ignore = "builds kafka_exporter with Go, and brings Kafka with Maven"]
+#[ignore = "builds kafka_exporter with Go and installs Kafka with Maven"]
 async fn kafka() {
     let (mut bench, port, controller, kafka) = (Bench::new(), free_port(), free_port(), part("kafka").await);
     let settings = format!(
@@ -27,7 +27,7 @@ async fn kafka() {
     let config = format!("prometheus.exporter.kafka \"a\" {{ kafka_uris = [\"127.0.0.1:{port}\"] }}");
     bench.collector(&config, None).await;
     let ours = bench.ours("kafka.a");
-    until("the client has filled it", 3 * PATIENCE, async || {
+    until("the client has populated the topics", 3 * PATIENCE, async || {
         bench.process("client").log_tail().contains("filled")
     })
     .await;
@@ -49,7 +49,7 @@ async fn kafka() {
 }
 
 #[tokio::test]
-#[ignore = "brings OpenSearch with Maven"]
+#[ignore = "installs OpenSearch with Maven"]
 async fn elasticsearch() {
     let (mut bench, port, search) = (Bench::new(), free_port(), part("opensearch").await);
     bench.write("config/log4j2.properties", "");
@@ -110,7 +110,7 @@ server.admin.command("createUser", "watcher", pwd="sesame", roles=["clusterMonit
 "#;
 
 #[tokio::test]
-#[ignore = "builds mongodb_exporter with Go, and brings MongoDB from conda-forge"]
+#[ignore = "builds mongodb_exporter with Go and installs MongoDB from conda-forge"]
 async fn mongodb() {
     let (mut bench, port, mongod) = (Bench::new(), free_port(), part("mongod").await);
     let server = format!(

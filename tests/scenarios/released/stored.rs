@@ -20,7 +20,7 @@ use crate::support::{PATIENCE, collector, free_port, get, until};
 const SAMPLES: usize = 280;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_storage_of_2fdb45e4_is_opened_whole() {
+async fn storage_written_by_2fdb45e4_is_fully_recovered() {
     let directory = tempfile::tempdir().unwrap();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/2fdb45e4-stored.tar.gz");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).current_dir(directory.path()).status().await;

@@ -58,8 +58,8 @@ impl Browser {
         let target = browser.try_ask("Target.createTarget", json!({ "url": "about:blank" })).await;
         let Some(target) = target else {
             let ended = browser.process.wait().await.unwrap();
-            assert_eq!(ended.code(), Some(127), "chromium is there and does not start");
-            eprintln!("SKIPPED: there is no chromium on this machine; Debian's package has it");
+            assert_eq!(ended.code(), Some(127), "chromium is installed but failed to start");
+            eprintln!("SKIPPED: chromium is not installed; install the Debian package chromium");
             return None;
         };
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
@@ -72,7 +72,7 @@ impl Browser {
 
     /// Calls a DevTools protocol method.
     pub async fn ask(&mut self, method: &str, parameters: Value) -> Value {
-        self.try_ask(method, parameters).await.unwrap_or_else(|| panic!("the browser has ended at {method}"))
+        self.try_ask(method, parameters).await.unwrap_or_else(|| panic!("the browser exited during {method}"))
     }
 
     async fn try_ask(&mut self, method: &str, parameters: Value) -> Option<Value> {
@@ -87,7 +87,7 @@ impl Browser {
         loop {
             let mut answer = Vec::new();
             let read = tokio::time::timeout(PATIENCE, self.from.read_until(0, &mut answer)).await;
-            read.unwrap_or_else(|_| panic!("no answer to {method}")).ok()?;
+            read.unwrap_or_else(|_| panic!("no response to {method}")).ok()?;
             answer.pop()?;
             let mut answer: Value = serde_json::from_slice(&answer).unwrap();
             if answer["id"] == self.number {
@@ -128,7 +128,7 @@ impl Browser {
         let answer = self.ask("Page.navigate", json!({ "url": url })).await;
         assert!(answer["errorText"].is_null(), "{url}: {answer}");
         self.until(
-            "the page is there",
+            "the page has loaded",
             "!window.isLeft && document.readyState === 'complete' && location.href !== 'about:blank'",
         )
         .await;
@@ -141,7 +141,10 @@ impl Browser {
         let condition = format!("(() => {{ try {{ return {condition}; }} catch {{ return false; }} }})()");
         while self.run(&condition).await != true {
             if tokio::time::Instant::now() > deadline {
-                panic!("never: {what}; the page says\n{}", self.run("document.body.innerText").await);
+                panic!(
+                    "timed out waiting until {what}; page text:\n{}",
+                    self.run("document.body.innerText").await
+                );
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -188,7 +191,7 @@ impl Browser {
             "Enter" => (13, "\r"),
             "ArrowLeft" => (37, ""),
             "ArrowRight" => (39, ""),
-            other => panic!("{other} is not among the keys"),
+            other => panic!("unsupported key {other}"),
         };
         for kind in ["keyDown", "keyUp"] {
             let pressed =

@@ -25,7 +25,7 @@ pub async fn calmly(body: impl AsyncFn()) {
         if attempt == ATTEMPTS || waited < ENOUGH {
             resume_unwind(panic);
         }
-        println!("a process of this test waited {waited:?} for a processor within {LOOK:?}: once more");
+        println!("a process of this test waited {waited:?} for a CPU within {LOOK:?}; retrying the test");
     }
 }
 

@@ -40,7 +40,7 @@ pub fn debian_file(path: &str) -> PathBuf {
     let path = root.join(path);
     assert!(
         path.exists(),
-        "{} is not there; run the tests with `cargo xtask test`, or bring it with `cargo xtask debian`",
+        "{} is missing; run the tests with `cargo xtask test`, or install it with `cargo xtask debian`",
         path.display()
     );
     path
@@ -85,7 +85,7 @@ pub async fn get_as(url: &str, accept: &str) -> (u16, String) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| panic!("no answer: {url}"))
+    tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| panic!("no response from {url}"))
 }
 
 /// Returns a node's metrics as text, retrying until it responds.
@@ -104,7 +104,7 @@ pub async fn pause(seconds: u64) {
 pub async fn until<F: Future<Output = bool>>(what: &str, within: Duration, mut condition: impl FnMut() -> F) {
     let deadline = tokio::time::Instant::now() + within;
     while !condition().await {
-        assert!(tokio::time::Instant::now() < deadline, "not within {within:?}: {what}");
+        assert!(tokio::time::Instant::now() < deadline, "timed out after {within:?} waiting until {what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -76,7 +76,7 @@ pub async fn refused(ours: Vec<String>, theirs: Vec<String>, step: &str) {
     let (_first, address) = node(folder.path(), "first", None, &ours);
     _first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
     let (second, other) = node(folder.path(), "second", Some(&address), &theirs);
-    until("the second says why it is not ready", Duration::from_secs(20), || async {
+    until("the second node reports why it is not ready", Duration::from_secs(20), || async {
         let (status, text) = ready(&other).await;
         status == 503 && text.contains(&format!("step {step}"))
     })
@@ -87,7 +87,7 @@ pub async fn refused(ours: Vec<String>, theirs: Vec<String>, step: &str) {
     );
     let log = std::fs::read_to_string(second.log()).unwrap();
     assert!(log.contains(&format!("failed at step {step}")), "{log}");
-    assert_eq!(ready(&address).await.0, 200, "the first goes on");
+    assert_eq!(ready(&address).await.0, 200, "the first node keeps running");
 }
 
 /// Returns the response of `/-/ready`, or status 0 if the node is not listening yet.

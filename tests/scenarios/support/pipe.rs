@@ -124,7 +124,7 @@ impl Pipe {
 
     /// Starts the collector on the existing storage.
     pub async fn restart(&mut self) {
-        assert!(self.process.is_none(), "one runs");
+        assert!(self.process.is_none(), "the collector is already running");
         let data = self.folder.path().join("data");
         let mut command = match &self.surroundings {
             Surroundings::Plain => Command::new(collector()),
@@ -247,7 +247,7 @@ impl Pipe {
     pub fn queue_folder(&self) -> PathBuf {
         let queues = self.folder.path().join("data/prometheus.remote_write.probe/queue");
         let mut folders = std::fs::read_dir(&queues).unwrap().map(|entry| entry.unwrap().path());
-        folders.next().expect("the endpoint has a folder")
+        folders.next().expect("the endpoint has a queue directory")
     }
 
     pub fn segments(&self) -> Vec<PathBuf> {
@@ -267,7 +267,7 @@ impl Pipe {
         let mut file = std::fs::File::create(&inside).unwrap();
         // Bounded, so that it never fills the machine's own disk if the small one is not there.
         let full = (0..SMALL_DISKS_END / 4096).any(|_| file.write_all(&[1; 4096]).is_err());
-        assert!(full, "{inside} is on no small disk");
+        assert!(full, "{inside} is not on a size-limited file system");
         inside.into()
     }
 

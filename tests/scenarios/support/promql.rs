@@ -79,7 +79,7 @@ fn without_labels(expression: &str) -> String {
 }
 
 #[test]
-fn names_are_found_among_all_that_is_none() {
+fn only_metric_names_are_extracted() {
     let names = |expression| metrics(expression).into_iter().collect::<Vec<_>>();
     assert_eq!(
         names("rate(a_total{job=~\"$job\", x=\"b\\\"}c\"}[5m]) > 0.5 or b:c:sum offset 5m"),

@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(150);
 pub async fn loadtest(arguments: &[&str]) -> Output {
     let mut command = Command::new(collector());
     command.arg("loadtest").args(arguments).kill_on_drop(true);
-    tokio::time::timeout(PATIENCE, command.output()).await.expect("ends in time").unwrap()
+    tokio::time::timeout(PATIENCE, command.output()).await.expect("the load test finishes in time").unwrap()
 }
 
 /// Runs a scenario and returns the exit code and the report.

@@ -21,13 +21,13 @@ const VERSION: u8 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// A newer node used an unknown layout version.
-    #[error("ownership message of version {0}, this node knows version {VERSION}: upgrade it")]
+    #[error("unsupported ownership message version {0}: this node supports version {VERSION}; upgrade it")]
     Version(u8),
     /// A newer node sent an unknown message kind.
-    #[error("ownership message of unknown kind {0}: a peer is newer than this node")]
+    #[error("unknown ownership message kind {0}: a peer runs a newer version than this node")]
     Kind(u8),
     /// The frame ends within a field.
-    #[error("ownership message is cut short: {field} needs {needed} more bytes, {left} are left")]
+    #[error("truncated ownership message: {field} needs {needed} more bytes, {left} remain")]
     Short {
         /// The field.
         field: &'static str,
@@ -37,7 +37,7 @@ pub enum DecodeError {
         left: usize,
     },
     /// A length exceeds its limit.
-    #[error("ownership message: {field} has length {length}, at most {limit} are accepted")]
+    #[error("invalid ownership message: {field} has length {length}, the limit is {limit}")]
     TooLong {
         /// The field.
         field: &'static str,
@@ -47,7 +47,7 @@ pub enum DecodeError {
         limit: usize,
     },
     /// A name is not UTF-8.
-    #[error("ownership message: {0} is not UTF-8")]
+    #[error("invalid ownership message: {0} is not valid UTF-8")]
     NotUtf8(&'static str),
 }
 
@@ -79,8 +79,8 @@ impl Envelope {
         }
         let kind = input.u8("kind")?;
         Ok(Self {
-            from_incarnation: input.u64("sender's incarnation")?,
-            to_incarnation: input.u64("receiver's incarnation")?,
+            from_incarnation: input.u64("sender incarnation")?,
+            to_incarnation: input.u64("receiver incarnation")?,
             domain: input.name("domain")?,
             message: take_message(&mut input, kind)?,
         })
@@ -214,10 +214,10 @@ fn take_answer(input: &mut Input<'_>) -> Result<Answer, DecodeError> {
     // A pointer takes at least 15 bytes: two lengths, incarnation, flag.
     for _ in 0..input.count("pointers", MAX_POINTERS, 15)? {
         answer.pointers.push(Pointer {
-            name: input.name("pointer's name")?,
-            incarnation: input.u64("pointer's incarnation")?,
-            taken: input.u8("pointer's flag")? != 0,
-            keys: input.keys("pointer's keys")?,
+            name: input.name("pointer name")?,
+            incarnation: input.u64("pointer incarnation")?,
+            taken: input.u8("pointer flag")? != 0,
+            keys: input.keys("pointer keys")?,
         });
     }
     Ok(answer)
@@ -230,8 +230,8 @@ fn take_grants(input: &mut Input<'_>) -> Result<Vec<Grant>, DecodeError> {
         grants.push(Grant {
             key: input.u64("key")?,
             claim: input.u64("claim")?,
-            last_ms: input.u64("last instant")?,
-            state: match input.u8("state's flag")? {
+            last_ms: input.u64("last slot time")?,
+            state: match input.u8("state flag")? {
                 0 => None,
                 _ => {
                     let length = input.count("state", MAX_STATE_BYTES, 1)?;
@@ -375,12 +375,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_is_decoded(envelope in envelope()) {
+        fn envelope_round_trips(envelope in envelope()) {
             prop_assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope));
         }
 
         #[test]
-        fn a_frame_that_is_cut_anywhere_is_an_error(envelope in envelope(), share in 0.0..1.0) {
+        fn truncated_frame_is_rejected(envelope in envelope(), share in 0.0..1.0) {
             let frame = envelope.encode();
             let cut = (frame.len() as f64 * share) as usize;
             let outcome = Envelope::decode(&frame[..cut]);
@@ -389,7 +389,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_give_an_envelope_or_an_error(mut bytes in vec(any::<u8>(), 0..200), kind in 0..9_u8) {
+        fn decoding_arbitrary_bytes_does_not_panic(mut bytes in vec(any::<u8>(), 0..200), kind in 0..9_u8) {
             let _ = Envelope::decode(&bytes);
             if bytes.len() > 20 {
                 bytes[..2].copy_from_slice(&[VERSION, kind]);
@@ -399,7 +399,7 @@ mod tests {
         }
 
         #[test]
-        fn a_later_field_behind_the_known_ones_is_ignored(envelope in envelope(), more in vec(any::<u8>(), 0..20)) {
+        fn trailing_bytes_are_ignored(envelope in envelope(), more in vec(any::<u8>(), 0..20)) {
             let mut frame = envelope.encode().to_vec();
             frame.extend(more);
             prop_assert_eq!(Envelope::decode(&frame), Ok(envelope));
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_fixed_for_all_time() {
+    fn wire_format_is_stable() {
         let frame = want(vec![5]).encode();
         let expected = [
             &[1, 1][..],
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_versions_and_kinds_are_named_in_the_error() {
+    fn error_reports_unknown_version_or_kind() {
         let mut frame = want(vec![]).encode().to_vec();
         frame[1] = 99;
         assert_eq!(Envelope::decode(&frame), Err(DecodeError::Kind(99)));
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn declared_lengths_are_checked_before_anything_is_allocated() {
+    fn lengths_are_checked_before_allocation() {
         let mut frame = want(vec![]).encode().to_vec();
         let count = frame.len() - 4;
         frame[count..].copy_from_slice(&u32::MAX.to_le_bytes());
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_longer_than_its_length_field_is_cut_at_a_character() {
+    fn long_name_is_truncated_at_char_boundary() {
         let mut envelope = want(vec![]);
         envelope.domain = "é".repeat(40_000).into();
         let decoded = Envelope::decode(&envelope.encode()).unwrap();
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_frames_keep_the_bound() {
+    fn largest_messages_fit_frame_limit() {
         let state = Some(Bytes::from(vec![0; MAX_STATE_BYTES]));
         let mut grants = vec![Grant { key: 1, claim: 1, last_ms: 1, state }];
         grants.resize(MAX_KEYS, Grant { key: 1, claim: 1, last_ms: 1, state: None });

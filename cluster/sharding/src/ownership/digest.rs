@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn digests_are_fixed_for_all_time() {
+    fn digest_values_are_stable() {
         let mut machine = empty();
         assert_eq!(machine.keys_digest(), KeysDigest::default());
         set(&mut machine, "prometheus.scrape.a", &[1]);
@@ -92,7 +92,7 @@ mod tests {
     const TWO: u64 = 16_565_456_204_773_565_401;
 
     #[test]
-    fn the_same_keys_of_another_domain_are_others() {
+    fn digest_depends_on_domain() {
         let (mut one, mut other) = (empty(), empty());
         set(&mut one, "a", &[1, 2]);
         set(&mut other, "b", &[1, 2]);
@@ -104,7 +104,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_digest_is_that_of_the_last_keys_whatever_came_before(
+        fn digest_depends_only_on_current_keys(
             steps in prop::collection::vec((prop::bool::ANY, prop::collection::vec(0..20_u64, 0..12)), 1..20)
         ) {
             let mut machine = empty();

@@ -1,5 +1,5 @@
 //! The keys of one domain on this node, and the next step for each. Claiming is in `claim`, handovers are in
-//! `handover`, and tracking of which nodes have discovered a key is in `knowledge`.
+//! `handover`, and tracking of which nodes have discovered a key is in `discovery`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

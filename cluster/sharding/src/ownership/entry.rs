@@ -1,5 +1,5 @@
 //! The per-key state of a machine: the local phase, which peers have discovered the key, and where its token
-//! went. The protocol is in `claim`, `handover` and `knowledge`.
+//! went. The protocol is in `claim`, `handover` and `discovery`.
 
 use bytes::Bytes;
 

@@ -5,7 +5,7 @@
 //! Each key has one *token*, the right to scrape it. The ring only determines which node *should* have it.
 //!
 //! `machine` receives the inputs, `domain` manages keys, `claim` requests tokens, `handover` transfers them,
-//! `knowledge` tracks which nodes have discovered a key, and `digest` summarises all keys. `peers` and
+//! `discovery` tracks which nodes have discovered a key, and `digest` summarises all keys. `peers` and
 //! `entry` hold state, `outbox` batches messages and `codec` encodes them.
 
 mod action;

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_are_split_by_bytes_and_by_count() {
+    fn grants_are_split_by_size_and_count() {
         let frames = grant_frames(vec![
             grant(1, 700_000),
             grant(2, 400_000),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_split_into_frames_of_bounded_length() {
+    fn keys_are_split_into_bounded_frames() {
         let mail = Mail { wants: (0..MAX_KEYS as u64 * 2 + 1).collect(), ..Mail::default() };
         let lengths: Vec<usize> = mail
             .messages(9)

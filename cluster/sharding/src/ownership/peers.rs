@@ -273,44 +273,52 @@ mod tests {
     }
 
     #[test]
-    fn a_new_incarnation_is_another_peer_and_the_old_one_is_over() {
+    fn new_incarnation_replaces_old_peer() {
         let mut peers = Peers::default();
         assert!(peers.apply(&nodes(&[("b", 1)]), 0));
         let first = peers.id("b").unwrap();
-        assert!(!peers.apply(&nodes(&[("b", 1)]), 0), "an equal view changes nothing");
+        assert!(!peers.apply(&nodes(&[("b", 1)]), 0), "an identical view must not be a change");
         assert!(peers.apply(&nodes(&[("b", 2)]), 0));
         assert!(!peers.is_alive(first));
         assert!(peers.id("b").unwrap() > first);
-        assert_eq!(peers.heard("b", 1, 0), None, "the earlier life is not heard any more");
+        assert_eq!(peers.heard("b", 1, 0), None, "messages from the old incarnation must be ignored");
     }
 
     #[test]
-    fn an_acquaintance_is_kept_until_it_is_silent_for_four_seconds() {
+    fn acquaintance_expires_after_four_seconds_of_silence() {
         let mut peers = Peers::default();
         let id = peers.heard("new", 7, 0).unwrap();
-        assert!(!peers.apply(&nodes(&[]), 5_000), "a view without it does not drop it");
+        assert!(!peers.apply(&nodes(&[]), 5_000), "a view without the acquaintance must not remove it");
         peers.keep(id, 5_000);
         assert!(!peers.expire(8_999));
         assert!(peers.expire(9_000));
-        assert_eq!(peers.introduced("new", 7, 9_000), Introduction::Disputed, "somebody believes it alive");
+        assert_eq!(
+            peers.introduced("new", 7, 9_000),
+            Introduction::Disputed,
+            "another peer considers it alive"
+        );
         assert_eq!(peers.introduced("new", 6, 9_000), Introduction::Ended);
-        assert!(peers.heard("new", 7, 9_000).is_some(), "its own voice proves it alive");
+        assert!(peers.heard("new", 7, 9_000).is_some(), "a message from the peer proves that it is alive");
     }
 
     #[test]
-    fn a_later_life_that_was_heard_outlasts_a_view_that_has_the_earlier() {
+    fn newer_incarnation_survives_stale_view() {
         let mut peers = Peers::default();
         peers.apply(&nodes(&[("b", 1)]), 0);
         let second = peers.heard("b", 2, 0).unwrap();
         assert!(!peers.apply(&nodes(&[("b", 1)]), 1));
         assert!(peers.is_alive(second));
-        assert_eq!(peers.participants().count(), 0, "whether the later life is in the ring is not known yet");
+        assert_eq!(
+            peers.participants().count(),
+            0,
+            "ring membership of the newer incarnation is not known yet"
+        );
         assert!(peers.apply(&nodes(&[("b", 2)]), 2));
         assert_eq!(peers.participants().count(), 1);
     }
 
     #[test]
-    fn a_peer_reported_gone_stays_away_until_it_is_heard_or_reborn() {
+    fn gone_peer_returns_only_after_message_or_restart() {
         let mut peers = Peers::default();
         peers.apply(&nodes(&[("b", 1)]), 0);
         assert!(peers.mark_gone("b", 0));
@@ -325,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_bounded() {
+    fn acquaintance_count_is_bounded() {
         let mut peers = Peers::default();
         let met =
             (0..2 * MAX_STRANGERS).filter(|index| peers.heard(&format!("n{index}"), 1, 0).is_some()).count();

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_counts_until_its_node_holds_the_key_or_has_discovered_more() {
+    fn missing_key_is_cleared_when_held_or_discovery_grows() {
         let (domain, node) = (Name::from("pods"), Name::from("b"));
         let mut memory = Memory::default();
         assert!(!memory.set_discovered(counts([100, 100])));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_discovers_its_first_keys_is_noticed() {
+    fn first_discovered_keys_are_reported() {
         let mut memory = Memory::default();
         assert!(!memory.set_discovered(counts([100, 0])) && memory.knows_nothing(&Name::from("b")));
         assert!(memory.set_discovered(counts([100, 1])) && !memory.knows_nothing(&Name::from("b")));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_weight_is_remembered_while_its_key_is_there() {
+    fn last_weight_is_kept_while_key_exists() {
         let domain = Name::from("pods");
         let mut memory = Memory::default();
         memory.learn([(&domain, 1, 10), (&domain, 2, 20)].into_iter());

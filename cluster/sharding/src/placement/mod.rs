@@ -7,7 +7,7 @@
 //!
 //! `table` defines the table, `rank` distinguishes replicas, `proposal` combines table and ring, and `report`
 //! describes a node's keys and weights. `plan` writes the next table: `loads` balances a model of the
-//! cluster, `zones` moves keys to their zones, `share` defines a fair share, and `memory` holds state between
+//! cluster, `zones` moves keys to their zones, `share` defines a fair share, and `state` holds data between
 //! plans. `forecast` predicts the effect of adding or removing nodes.
 
 mod forecast;

@@ -39,7 +39,7 @@ pub fn plan(
     let mut loads = Loads::new(proposal, previous, reports, memory);
     loads.even_out(memory);
     // Keys moved to their zone would be moved away again if their new owner does not report zones.
-    if reports.iter().all(|report| report.tells_zones) {
+    if reports.iter().all(|report| report.includes_zones) {
         zones::bring_home(&mut loads, proposal, memory);
     }
     let measured = loads.items.iter().filter(|item| item.measured);

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_shows_in_the_name() {
+    fn replica_number_is_encoded_in_domain_name() {
         assert_eq!(Rank::of("prometheus.scrape.a"), Rank { base: "prometheus.scrape.a", number: 0 });
         let copy = domain_of_rank("prometheus.scrape.a", 2);
         assert_eq!(Rank::of(&copy), Rank { base: "prometheus.scrape.a", number: 2 });
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_no_copy_are_whole() {
+    fn invalid_replica_suffix_is_part_of_base_name() {
         for name in ["a#", "a#x", "a#0", "a#5", "a#99999999999"] {
             assert_eq!(Rank::of(name), Rank { base: name, number: 0 });
         }

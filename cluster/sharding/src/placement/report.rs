@@ -40,7 +40,7 @@ pub struct Report {
     /// The total weight of all other keys.
     pub rest: u64,
     /// Whether the report includes key zones. Earlier releases omit them.
-    pub tells_zones: bool,
+    pub includes_zones: bool,
 }
 
 impl Report {
@@ -64,7 +64,7 @@ impl Report {
             rest = others.drain(limit..).filter_map(|key| key.weight).sum();
         }
         listed.append(&mut others);
-        Self { version: table.version(), nodes, keys: listed, rest, tells_zones: true }
+        Self { version: table.version(), nodes, keys: listed, rest, includes_zones: true }
     }
 
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
@@ -107,7 +107,7 @@ impl Report {
             domains,
             rest: self.rest,
             zones,
-            tells_zones: self.tells_zones,
+            tells_zones: self.includes_zones,
         }
         .encode_to_vec()
     }
@@ -138,7 +138,7 @@ impl Report {
             nodes: wire.nodes,
             keys,
             rest: wire.rest,
-            tells_zones: wire.tells_zones,
+            includes_zones: wire.tells_zones,
         })
     }
 }
@@ -194,16 +194,21 @@ mod tests {
     }
 
     #[test]
-    fn a_report_survives_the_wire() {
+    fn report_round_trips() {
         let keys = vec![weighed("a", 1, Some(5)), weighed("a", 2, None), weighed("b", 1, Some(7))];
-        let report =
-            Report { version: Version { epoch: 3, digest: 4 }, nodes: 9, keys, rest: 11, tells_zones: true };
+        let report = Report {
+            version: Version { epoch: 3, digest: 4 },
+            nodes: 9,
+            keys,
+            rest: 11,
+            includes_zones: true,
+        };
         assert_eq!(Report::decode(&report.encode()), Some(report));
         assert_eq!(Report::decode(b"\x07"), None);
     }
 
     #[test]
-    fn beyond_its_limit_the_light_keys_are_told_as_a_sum() {
+    fn keys_beyond_limit_are_reported_as_a_sum() {
         let keys = (0..10).map(|key| weighed("a", key, Some(key + 1))).collect();
         let place = Place { node: 0, backup: 0, weight: 2 };
         let places = [(Name::from("a"), [(1, place)].into())].into();
@@ -212,7 +217,7 @@ mod tests {
         assert_eq!(
             report.keys.iter().map(|key| key.key).collect::<Vec<_>>(),
             [1, 9, 8, 7],
-            "one of them has a place in the table"
+            "one key is listed in the table"
         );
         assert_eq!((report.rest, report.load()), (26, 55));
     }

@@ -25,21 +25,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_giant_it_is_the_mean() {
+    fn level_without_giants_is_the_mean() {
         assert_eq!(level(vec![3, 2, 1], 30), 10);
         assert_eq!(level(vec![10, 10, 10], 30), 10);
         assert_eq!(level(Vec::new(), 0), 0);
     }
 
     #[test]
-    fn whoever_holds_a_giant_does_not_count() {
+    fn nodes_with_giants_are_excluded() {
         assert_eq!(level(vec![100, 1, 1, 1, 1], 140), 10);
         assert_eq!(level(vec![1, 30, 1, 100, 1], 160), 10);
         assert_eq!(level(vec![u64::MAX / 2, 1], u64::MAX / 2 + 9), 9);
     }
 
     #[test]
-    fn with_fewer_keys_than_nodes_nothing_is_left_to_share() {
+    fn level_is_zero_with_fewer_keys_than_nodes() {
         assert_eq!(level(vec![5, 4, 0, 0], 9), 0);
     }
 }

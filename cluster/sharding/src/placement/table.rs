@@ -51,11 +51,11 @@ pub struct Table {
 /// An error decoding a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
-    #[error("they do not decode")]
+    #[error("the encoding is invalid")]
     Malformed,
-    #[error("its lists have different lengths, or name a node that is not listed")]
+    #[error("the table has lists of different lengths or refers to an unlisted node")]
     Inconsistent,
-    #[error("it has more than {MAX_PLACES} keys")]
+    #[error("the table has more than {MAX_PLACES} keys")]
     TooLarge,
 }
 
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_survives_the_wire_with_its_version() {
+    fn table_round_trips_with_version() {
         let table = table();
         assert_eq!((table.version().epoch, table.len()), (7, 53));
         assert_eq!(Table::decode(7, table.encoded().clone()).unwrap(), table);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn the_later_epoch_counts_and_of_two_authors_one() {
+    fn versions_order_by_epoch_and_differ_by_author() {
         let first = table();
         let next = Table::following(first.version(), "n1", Vec::new(), BTreeMap::new());
         let other = Table::following(first.version(), "n2", Vec::new(), BTreeMap::new());
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_table_are_refused() {
+    fn invalid_table_is_rejected() {
         assert_eq!(Table::decode(1, Bytes::from_static(b"\xff\xff")), Err(TableError::Malformed));
         let spoilt = |spoil: fn(&mut wire::Table)| {
             let mut wire = wire::Table::decode(table().encoded().clone()).unwrap();

@@ -125,7 +125,7 @@ impl Cluster {
                 return round;
             }
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster did not converge");
     }
 
     fn loads(&self) -> BTreeMap<Name, u64> {
@@ -173,7 +173,7 @@ fn sorted(names: impl IntoIterator<Item = Name>) -> Vec<Name> {
 const CLUSTERS: [(usize, u64); 4] = [(10, 5_000), (50, 2_000), (150, 3_000), (150, 15_000)];
 
 #[test]
-fn the_busiest_node_stays_within_the_promise_where_the_ring_alone_does_not() {
+fn busiest_node_stays_within_balance_guarantee() {
     for (nodes, targets) in CLUSTERS {
         for seed in 0..3 {
             let mut cluster = Cluster::new(nodes, mix(targets, seed), 0);
@@ -181,7 +181,7 @@ fn the_busiest_node_stays_within_the_promise_where_the_ring_alone_does_not() {
             let rounds = cluster.rest();
             assert!(
                 cluster.worst() <= 1.0,
-                "{nodes} nodes, {targets} targets: {} of what is promised",
+                "{nodes} nodes, {targets} targets: load is {} of the guaranteed limit",
                 cluster.worst()
             );
             assert!(rounds == 0 || by_ring > 1.0 / 1.15, "{by_ring}");
@@ -195,20 +195,20 @@ fn the_busiest_node_stays_within_the_promise_where_the_ring_alone_does_not() {
 }
 
 #[test]
-fn sets_that_differ_by_a_hundredth_are_evened_out_as_well() {
+fn balances_when_discovered_sets_differ_by_one_percent() {
     for (nodes, targets) in CLUSTERS {
         let mut cluster = Cluster::new(nodes, mix(targets, 7), 100);
         cluster.rest();
         assert!(
             cluster.worst() <= 1.0,
-            "{nodes} nodes, {targets} targets: {} of what is promised",
+            "{nodes} nodes, {targets} targets: load is {} of the guaranteed limit",
             cluster.worst()
         );
     }
 }
 
 #[test]
-fn at_rest_nothing_moves_whoever_plans() {
+fn new_author_moves_nothing_after_convergence() {
     let mut cluster = Cluster::new(10, mix(5_000, 1), 0);
     cluster.rest();
     let before = cluster.owners();
@@ -227,7 +227,7 @@ fn at_rest_nothing_moves_whoever_plans() {
 }
 
 #[test]
-fn weights_that_sway_by_a_few_percent_move_nothing() {
+fn small_weight_fluctuations_move_nothing() {
     let mut cluster = Cluster::new(10, mix(5_000, 2), 0);
     cluster.rest();
     let before = cluster.owners();
@@ -247,7 +247,7 @@ fn weights_that_sway_by_a_few_percent_move_nothing() {
 }
 
 #[test]
-fn one_node_more_moves_little_and_keeps_the_promise() {
+fn adding_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
         let mut cluster = Cluster::new(nodes, mix(targets, 3), 0);
         cluster.rest();
@@ -261,7 +261,7 @@ fn one_node_more_moves_little_and_keeps_the_promise() {
 }
 
 #[test]
-fn one_node_less_moves_little_and_keeps_the_promise() {
+fn removing_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
         for gone in [0, nodes / 2] {
             let mut cluster = Cluster::new(nodes, mix(targets, 4), 0);
@@ -278,7 +278,8 @@ fn one_node_less_moves_little_and_keeps_the_promise() {
             let bound = 1.5 * share.max(1.0) + displaced;
             assert!(
                 moved <= bound,
-                "{nodes} nodes, {targets} targets without {gone}: {moved}, it had {share}"
+                "{nodes} nodes, {targets} targets without {gone}: {moved} shares moved, the node held \
+                 {share}"
             );
             assert!(cluster.worst() <= 1.0, "{nodes} nodes, {targets} targets: {}", cluster.worst());
         }
@@ -286,7 +287,7 @@ fn one_node_less_moves_little_and_keeps_the_promise() {
 }
 
 #[test]
-fn a_forecast_is_what_then_happens() {
+fn forecast_matches_actual_moves() {
     for (add, remove) in [(2, None), (0, Some(3)), (1, Some(0))] {
         let mut cluster = Cluster::new(10, mix(5_000, 5), 0);
         cluster.rest();
@@ -310,7 +311,7 @@ fn a_forecast_is_what_then_happens() {
 }
 
 #[test]
-fn the_table_names_the_node_its_backup_and_else_the_ring() {
+fn proposal_prefers_table_then_backup_then_ring() {
     let mut cluster = Cluster::new(10, mix(5_000, 6), 0);
     cluster.rest();
     let (_, places) = cluster.table.domains().next().unwrap();
@@ -331,7 +332,7 @@ fn the_table_names_the_node_its_backup_and_else_the_ring() {
 }
 
 #[test]
-fn without_measures_or_company_nothing_is_planned() {
+fn no_plan_without_weights_or_second_node() {
     let mut cluster = Cluster::new(1, mix(100, 1), 0);
     let planned = |cluster: &Cluster, reports: &[Report]| {
         plan(&cluster.proposal(), &cluster.table, reports, "", &mut Memory::default())
@@ -355,7 +356,7 @@ fn keys() -> Vec<u64> {
 }
 
 #[test]
-fn copies_of_a_key_are_on_different_nodes_and_in_different_zones() {
+fn replicas_are_on_different_nodes_and_zones() {
     let nodes = sorted((0..9).map(name));
     let zones = (0..9).map(|index| (name(index), Name::from(format!("zone-{}", index % 3)))).collect();
     let proposal = Proposal::new(Ring::new(nodes.clone()), &zones, &Table::default());
@@ -378,7 +379,7 @@ fn copies_of_a_key_are_on_different_nodes_and_in_different_zones() {
 }
 
 #[test]
-fn a_node_that_goes_moves_its_own_copies_and_few_others() {
+fn removing_a_node_moves_few_other_replicas() {
     let nodes = sorted((0..10).map(name));
     let among = |nodes: &[Name]| {
         copies(&Proposal::new(Ring::new(nodes.to_vec()), &BTreeMap::new(), &Table::default()), &keys(), 2)
@@ -390,11 +391,11 @@ fn a_node_that_goes_moves_its_own_copies_and_few_others() {
     };
     let moved: usize = before.iter().zip(&after).map(|(one, other)| changed(one, other)).sum();
     let its_own: usize = before.iter().flatten().filter(|owner| owner.as_ref() == Some(gone)).count();
-    assert!(moved < its_own * 13 / 10, "{moved} copies moved, it had {its_own}");
+    assert!(moved < its_own * 13 / 10, "{moved} replicas moved, the node held {its_own}");
 }
 
 #[test]
-fn the_planner_keeps_copies_apart() {
+fn planner_keeps_replicas_on_different_nodes() {
     let ranked = domain_of_rank(&domain(), 1);
     let nodes = sorted((0..6).map(name));
     let weights = mix(600, 3);
@@ -431,5 +432,5 @@ fn the_planner_keeps_copies_apart() {
         }
         table = plan.table;
     }
-    panic!("the cluster does not come to rest");
+    panic!("the cluster did not converge");
 }

@@ -46,7 +46,7 @@ impl FromStr for PartitionPolicy {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let found = Self::ALL.into_iter().find(|policy| policy.as_str() == text);
-        found.ok_or_else(|| format!("\"{text}\" is no partition policy; there are both and majority"))
+        found.ok_or_else(|| format!("unknown partition policy \"{text}\": expected both or majority"))
     }
 }
 
@@ -55,12 +55,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_numbers_lead_back() {
+    fn names_and_numbers_round_trip() {
         for policy in PartitionPolicy::ALL {
             assert_eq!(policy.as_str().parse(), Ok(policy));
             assert_eq!(PartitionPolicy::from_number(policy.number()), policy);
         }
-        assert!("none".parse::<PartitionPolicy>().unwrap_err().contains("both and majority"));
+        assert!("none".parse::<PartitionPolicy>().unwrap_err().contains("both or majority"));
         assert_eq!(PartitionPolicy::from_number(99), PartitionPolicy::Both);
     }
 }

@@ -159,7 +159,7 @@ impl Cluster {
 }
 
 #[test]
-fn founders_work_and_a_lone_node_is_its_own_majority() {
+fn founders_and_single_node_have_quorum() {
     assert_eq!(Cluster::of(&["a"]).working(), ["a"]);
     let cluster = Cluster::of(&["a", "b", "c"]);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
@@ -167,7 +167,7 @@ fn founders_work_and_a_lone_node_is_its_own_majority() {
 }
 
 #[test]
-fn the_minority_stops_before_the_majority_agrees_on_its_loss() {
+fn minority_stops_before_majority_agrees_on_loss() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
     let mut stopped = None;
@@ -179,9 +179,9 @@ fn the_minority_stops_before_the_majority_agrees_on_its_loss() {
             assert!(stopped.is_none());
         }
     }
-    assert!(cluster.now_ms - stopped.unwrap() >= 1_000, "with a margin");
+    assert!(cluster.now_ms - stopped.unwrap() >= 1_000, "expected a safety margin");
     cluster.pass(1_000);
-    assert!(cluster.agree("c", "b") && !cluster.agree("a", "c"), "the minority agrees on nothing");
+    assert!(cluster.agree("c", "b") && !cluster.agree("a", "c"), "the minority must not agree on any loss");
     cluster.cut.clear();
     cluster.pass(1_500);
     assert_eq!(cluster.working(), ["a", "b", "c", "d", "e"]);
@@ -189,7 +189,7 @@ fn the_minority_stops_before_the_majority_agrees_on_its_loss() {
 }
 
 #[test]
-fn of_two_halves_none_works() {
+fn even_split_stops_both_sides() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d"]);
     cluster.cut(&[&["a", "b"], &["c", "d"]]);
     cluster.pass(LEASE_MS + 1_000);
@@ -197,7 +197,7 @@ fn of_two_halves_none_works() {
 }
 
 #[test]
-fn a_node_that_hears_all_and_is_heard_by_none_stops() {
+fn node_with_only_inbound_links_stops() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut.extend([(name("a"), name("b")), (name("a"), name("c"))]);
     cluster.pass(LEASE_MS + 1_000);
@@ -205,16 +205,16 @@ fn a_node_that_hears_all_and_is_heard_by_none_stops() {
 }
 
 #[test]
-fn one_bad_link_makes_nobody_lost_and_stops_nobody() {
+fn single_link_failure_causes_no_loss() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a"], &["b"]]);
     cluster.pass(30_000);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
-    assert!(!cluster.agree("b", "a"), "c hears a");
+    assert!(!cluster.agree("b", "a"), "c can still reach a");
 }
 
 #[test]
-fn crashes_do_not_shrink_the_electorate_until_they_are_forgotten() {
+fn crashed_voters_count_until_forgotten() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.crash("e");
     cluster.pass(60_000);
@@ -227,17 +227,17 @@ fn crashes_do_not_shrink_the_electorate_until_they_are_forgotten() {
     assert_eq!(cluster.voters("a"), ["a", "b", "c", "d"]);
     cluster.crash("c");
     cluster.pass(60_000);
-    assert!(cluster.working().is_empty(), "two of four");
+    assert!(cluster.working().is_empty(), "two of four is not a majority");
 }
 
 #[test]
-fn planned_leaves_shrink_it_down_to_one() {
+fn graceful_leaves_shrink_electorate_to_one() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d"]);
     for leaver in ["a", "c"] {
         cluster.node(leaver).leaving = true;
     }
     cluster.pass(4_000);
-    assert_eq!(cluster.voters("b"), ["b", "d"], "in one change");
+    assert_eq!(cluster.voters("b"), ["b", "d"], "expected a single change");
     cluster.crash("a");
     cluster.crash("c");
     cluster.pass(30_000);
@@ -250,7 +250,7 @@ fn planned_leaves_shrink_it_down_to_one() {
 }
 
 #[test]
-fn newcomers_work_at_once_and_are_voters_soon() {
+fn new_nodes_work_immediately_and_become_voters() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     for newcomer in ["d", "e", "f", "g", "h", "i"] {
         cluster.start(newcomer);
@@ -259,13 +259,13 @@ fn newcomers_work_at_once_and_are_voters_soon() {
     assert_eq!(cluster.working().len(), 9);
     for _ in 0..20 {
         cluster.pass(500);
-        assert_eq!(cluster.working().len(), 9, "no change stops anybody");
+        assert_eq!(cluster.working().len(), 9, "an electorate change must not stop any node");
     }
     assert_eq!(cluster.voters("i").len(), 9);
 }
 
 #[test]
-fn numbers_do_not_make_a_minority_a_majority() {
+fn new_nodes_do_not_give_minority_a_quorum() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a", "d", "e", "f"], &["b", "c"]]);
     for newcomer in ["d", "e", "f"] {
@@ -279,7 +279,7 @@ fn numbers_do_not_make_a_minority_a_majority() {
 }
 
 #[test]
-fn newcomers_that_never_knew_the_lost_do_not_bring_it_back() {
+fn new_nodes_do_not_revive_lost_node() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["c"], &["a", "b", "d", "e", "f"]]);
     cluster.pass(8_000);
@@ -295,7 +295,7 @@ fn newcomers_that_never_knew_the_lost_do_not_bring_it_back() {
 }
 
 #[test]
-fn who_was_away_during_a_change_learns_of_it_before_it_counts() {
+fn voter_that_missed_a_change_adopts_new_electorate() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a"], &["b", "c", "d", "e", "f"]]);
     for newcomer in ["d", "e", "f"] {
@@ -319,7 +319,7 @@ fn who_was_away_during_a_change_learns_of_it_before_it_counts() {
 }
 
 #[test]
-fn a_voter_that_crashed_counts_again_once_it_has_heard_enough_others() {
+fn restarted_voter_counts_after_contacting_enough_voters() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.crash("c");
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
@@ -327,7 +327,7 @@ fn a_voter_that_crashed_counts_again_once_it_has_heard_enough_others() {
     cluster.pass(20_000);
     assert!(
         cluster.working().is_empty(),
-        "c may have sworn to a and b: with d and e alone it makes no majority"
+        "c may have promised a ballot to a and b, so c, d and e are not a majority"
     );
     cluster.cut.clear();
     cluster.pass(2_000);
@@ -338,7 +338,7 @@ fn a_voter_that_crashed_counts_again_once_it_has_heard_enough_others() {
 }
 
 #[test]
-fn two_nodes_recover_from_a_crash_of_one() {
+fn two_nodes_recover_from_one_crash() {
     let mut cluster = Cluster::of(&["a", "b"]);
     cluster.crash("b");
     cluster.pass(LEASE_MS + 1_000);
@@ -349,7 +349,7 @@ fn two_nodes_recover_from_a_crash_of_one() {
 }
 
 #[test]
-fn a_majority_that_lost_its_memory_counts_once_all_are_there() {
+fn restarted_majority_counts_once_all_voters_are_present() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     for crashed in ["b", "c"] {
         cluster.crash(crashed);
@@ -363,7 +363,7 @@ fn a_majority_that_lost_its_memory_counts_once_all_are_there() {
 }
 
 #[test]
-fn of_two_foundings_the_older_counts() {
+fn older_lineage_wins() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a", "b", "c"], &["x", "y"]]);
     for stranger in ["x", "y"] {
@@ -385,7 +385,7 @@ fn of_two_foundings_the_older_counts() {
 }
 
 #[test]
-fn an_open_decision_of_a_proposer_that_died_is_taken_up() {
+fn ballot_of_crashed_proposer_is_completed() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.start("f");
     // Run until others have accepted the proposal of `a`, then crash `a` before it is decided.
@@ -399,11 +399,11 @@ fn an_open_decision_of_a_proposer_that_died_is_taken_up() {
 }
 
 #[test]
-fn what_an_old_message_says_does_not_count() {
+fn old_messages_are_not_fresh() {
     let mut cluster = Cluster::of(&["a", "b"]);
     let number = cluster.nodes["b"].quorum.heard("a");
     assert!(cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, number));
     cluster.pass(2_100);
     assert!(!cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, number));
-    assert!(!cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, 0), "who has heard nothing proves nothing");
+    assert!(!cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, 0), "report number 0 is never fresh");
 }

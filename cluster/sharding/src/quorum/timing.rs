@@ -25,4 +25,5 @@ pub(super) const HOLD_MS: u64 = LEASE_MS + FRESH_MS + 500;
 /// The minimum interval between two reports to one node, in ms.
 pub(super) const REPLY_PAUSE_MS: u64 = 100;
 
-const _: () = assert!(LEASE_MS + FRESH_MS < SILENCE_MS, "the minority stops before the majority takes over");
+const _: () =
+    assert!(LEASE_MS + FRESH_MS < SILENCE_MS, "the minority must stop before the majority takes over");

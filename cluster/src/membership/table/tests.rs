@@ -43,7 +43,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_peer_that_invents_nodes_fills_a_bounded_table() {
+fn table_is_bounded_under_flood_of_fake_nodes() {
     let mut fixture = Fixture::with(&["b"]);
     for index in 0..3 * MAX_NODES {
         fixture.table.told(record(&format!("ghost-{index}"), 1, 1), fixture.now);
@@ -51,7 +51,7 @@ fn a_peer_that_invents_nodes_fills_a_bounded_table() {
     assert_eq!(fixture.table.entries.len(), MAX_NODES);
     assert!(fixture.alive().contains(&"b".to_owned()));
     fixture.pass(MEMORY + SILENCE_MAX * 2);
-    assert!(fixture.table.entries.len() <= 1, "none of them was ever heard");
+    assert!(fixture.table.entries.len() <= 1, "nodes that never sent a heartbeat must expire");
 }
 
 fn identity(name: &str, generation: u64) -> Identity {
@@ -78,7 +78,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
 }
 
 #[test]
-fn a_broken_stream_alone_makes_nobody_lost() {
+fn broken_stream_alone_is_not_a_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
     assert!(!fixture.table.unlinked(&identity("a", 1), false, fixture.now));
     fixture.hear(&["a", "b"]);
@@ -87,10 +87,10 @@ fn a_broken_stream_alone_makes_nobody_lost() {
 }
 
 #[test]
-fn a_refusing_address_seen_by_two_makes_a_node_lost_at_once() {
+fn refusal_confirmed_by_second_node_is_immediate_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
-    assert!(fixture.table.unlinked(&identity("a", 1), true, fixture.now), "others should hear of it");
-    assert_eq!(fixture.alive(), ["a", "b"], "one sight is not enough while b could see it too");
+    assert!(fixture.table.unlinked(&identity("a", 1), true, fixture.now), "the refusal must be broadcast");
+    assert_eq!(fixture.alive(), ["a", "b"], "one observation is not enough while b could confirm it");
     fixture.table.reported(&"b".into(), &identity("a", 1), fixture.now);
     assert_eq!(fixture.alive(), ["b"]);
     let changes = fixture.table.take_changes();
@@ -98,23 +98,23 @@ fn a_refusing_address_seen_by_two_makes_a_node_lost_at_once() {
 }
 
 #[test]
-fn a_report_before_the_own_sight_counts_as_well() {
+fn report_before_own_observation_confirms_loss() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.reported(&"b".into(), &identity("a", 1), fixture.now);
-    assert_eq!(fixture.alive(), ["a", "b"], "hearsay alone is not enough");
+    assert_eq!(fixture.alive(), ["a", "b"], "a peer's report alone is not enough");
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     assert_eq!(fixture.alive(), ["b"]);
 }
 
 #[test]
-fn with_two_nodes_the_own_sight_suffices() {
+fn own_observation_suffices_with_two_nodes() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     assert_eq!(fixture.alive(), [""; 0]);
 }
 
 #[test]
-fn nodes_that_crash_together_need_no_witness_of_each_other() {
+fn simultaneous_crashes_need_no_witness() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     fixture.table.unlinked(&identity("b", 1), true, fixture.now);
@@ -122,7 +122,7 @@ fn nodes_that_crash_together_need_no_witness_of_each_other() {
 }
 
 #[test]
-fn sights_too_far_apart_do_not_support_each_other() {
+fn observations_outside_witness_window_do_not_confirm() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.reported(&"b".into(), &identity("a", 1), fixture.now);
     fixture.hear(&["a", "b"]);
@@ -135,7 +135,7 @@ fn sights_too_far_apart_do_not_support_each_other() {
 }
 
 #[test]
-fn a_node_that_reports_itself_is_not_believed() {
+fn report_by_node_about_itself_is_ignored() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     fixture.table.reported(&"a".into(), &identity("a", 1), fixture.now);
@@ -143,24 +143,24 @@ fn a_node_that_reports_itself_is_not_believed() {
 }
 
 #[test]
-fn a_peer_that_is_silent_for_five_seconds_stays_and_one_for_ten_goes() {
+fn silence_timeout_depends_on_failure_detector() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.gossiped(&identity("a", 1), 5, false, fixture.now);
     fixture.pass(Duration::from_millis(5_900));
     assert_eq!(fixture.alive(), ["a"]);
     fixture.pass(Duration::from_millis(200));
-    assert_eq!(fixture.alive(), [""; 0], "gossip holds it for dead too");
+    assert_eq!(fixture.alive(), [""; 0], "the failure detector also considers it dead");
 
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.gossiped(&identity("a", 1), 5, true, fixture.now);
     fixture.pass(Duration::from_millis(8_900));
-    assert_eq!(fixture.alive(), ["a"], "the failure detector still holds it for alive");
+    assert_eq!(fixture.alive(), ["a"], "the failure detector still considers it alive");
     fixture.pass(Duration::from_millis(200));
     assert_eq!(fixture.alive(), [""; 0]);
 }
 
 #[test]
-fn gossip_through_others_is_a_sign_of_life_only_if_it_moves_on() {
+fn gossip_counts_only_when_heartbeat_increases() {
     let mut fixture = Fixture::with(&["a"]);
     for heartbeat in 1..20 {
         fixture.pass(Duration::from_secs(1));
@@ -175,7 +175,7 @@ fn gossip_through_others_is_a_sign_of_life_only_if_it_moves_on() {
 }
 
 #[test]
-fn the_own_pause_is_not_the_peers_silence() {
+fn own_stall_does_not_count_as_peer_silence() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.gossiped(&identity("a", 1), 5, false, fixture.now);
     fixture.pass(Duration::from_secs(2));
@@ -183,11 +183,11 @@ fn the_own_pause_is_not_the_peers_silence() {
     fixture.table.tick(fixture.now);
     assert_eq!(fixture.alive(), ["a"]);
     fixture.pass(Duration::from_secs(5));
-    assert_eq!(fixture.alive(), [""; 0], "from then on its silence counts, on top of the 2 s before");
+    assert_eq!(fixture.alive(), [""; 0], "silence after the stall adds to the 2 s before it");
 }
 
 #[test]
-fn a_lost_node_comes_back_by_handshake_and_not_by_hearsay() {
+fn lost_node_is_revived_by_handshake_not_gossip() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     fixture.table.take_changes();
@@ -200,20 +200,20 @@ fn a_lost_node_comes_back_by_handshake_and_not_by_hearsay() {
 }
 
 #[test]
-fn a_lost_node_comes_back_when_it_speaks_on_its_stream_but_not_by_its_last_words() {
+fn lost_node_is_revived_by_new_but_not_in_flight_heartbeat() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.pass(SILENCE_MAX);
     assert_eq!(fixture.alive(), [""; 0]);
     fixture.pass(Duration::from_millis(900));
     fixture.table.beat(&identity("a", 1), fixture.now - Duration::from_millis(500));
-    assert_eq!(fixture.alive(), [""; 0], "that was under way when it was lost");
+    assert_eq!(fixture.alive(), [""; 0], "the heartbeat was in flight when the node was lost");
     fixture.pass(Duration::from_secs(4));
     fixture.hear(&["a"]);
     assert_eq!(fixture.alive(), ["a"]);
 }
 
 #[test]
-fn a_new_process_of_the_same_name_takes_the_place_of_the_old() {
+fn new_generation_replaces_old_process() {
     let mut fixture = Fixture::with(&["a"]);
     let mut new = record("a", 2, 1);
     new.identity.addr = SocketAddr::from(([10, 9, 9, 9], 1));
@@ -224,13 +224,13 @@ fn a_new_process_of_the_same_name_takes_the_place_of_the_old() {
         [Change::Replaced { old: identity("a", 1), new: new.identity.clone() }]
     );
     fixture.table.met(record("a", 1, 50), fixture.now);
-    assert_eq!(fixture.table.get("a").unwrap().0, &new, "the old one is never believed again");
+    assert_eq!(fixture.table.get("a").unwrap().0, &new, "records of the old process must be ignored");
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
-    assert_eq!(fixture.alive(), ["a"], "that the old one is gone says nothing of the new one");
+    assert_eq!(fixture.alive(), ["a"], "the loss of the old process must not affect the new one");
 }
 
 #[test]
-fn who_said_goodbye_stays_away_until_a_new_process_comes() {
+fn departed_node_returns_only_with_new_generation() {
     let mut fixture = Fixture::with(&["a"]);
     let mut goodbye = record("a", 1, 2);
     goodbye.left = true;
@@ -244,7 +244,7 @@ fn who_said_goodbye_stays_away_until_a_new_process_comes() {
 }
 
 #[test]
-fn older_records_change_nothing_and_newer_ones_are_changes() {
+fn only_newer_records_are_changes() {
     let mut fixture = Fixture::with(&["a"]);
     let mut newer = record("a", 1, 3);
     newer.state = State::Terminating;
@@ -256,7 +256,7 @@ fn older_records_change_nothing_and_newer_ones_are_changes() {
 }
 
 #[test]
-fn a_newer_process_with_the_own_name_is_told_and_an_older_one_ignored() {
+fn only_newer_process_with_own_name_supersedes() {
     let mut fixture = Fixture::with(&[]);
     fixture.table.told(record("me", 0, 9), fixture.now);
     assert_eq!(fixture.table.take_changes(), []);
@@ -266,7 +266,7 @@ fn a_newer_process_with_the_own_name_is_told_and_an_older_one_ignored() {
 }
 
 #[test]
-fn who_is_gone_is_forgotten_after_a_while() {
+fn lost_nodes_expire_after_retention() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.unlinked(&identity("a", 1), true, fixture.now);
     fixture.table.unlinked(&identity("b", 1), true, fixture.now);
@@ -277,7 +277,7 @@ fn who_is_gone_is_forgotten_after_a_while() {
 }
 
 #[test]
-fn gossip_that_rests_has_no_say_about_silence() {
+fn disabled_gossip_does_not_shorten_silence_timeout() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.table.gossiped(&identity("a", 1), 5, false, fixture.now);
     fixture.pass(Duration::from_secs(3));
@@ -289,7 +289,7 @@ fn gossip_that_rests_has_no_say_about_silence() {
 }
 
 #[test]
-fn a_refusal_is_no_news_long_after_the_loss() {
+fn refusal_is_not_broadcast_long_after_loss() {
     let mut fixture = Fixture::with(&["a"]);
     assert!(fixture.table.unlinked(&identity("a", 1), true, fixture.now));
     fixture.pass(2 * REFUSALS_TOLD);
@@ -298,7 +298,7 @@ fn a_refusal_is_no_news_long_after_the_loss() {
 
 proptest::proptest! {
     #[test]
-    fn the_summary_is_that_of_those_alive(steps in proptest::collection::vec((0..6, "[abc]", 1..4_u64), 0..60)) {
+    fn summary_matches_live_members(steps in proptest::collection::vec((0..6, "[abc]", 1..4_u64), 0..60)) {
         let mut fixture = Fixture::with(&[]);
         for ((step, name, generation), counter) in steps.into_iter().zip(1..) {
             let record = record(&name, generation, counter);
@@ -318,7 +318,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn what_waited_during_the_own_pause_is_no_testimony() {
+fn heartbeats_buffered_during_own_stall_are_not_direct() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.now += Duration::from_secs(5);
     for counts in [false, true] {
@@ -329,7 +329,7 @@ fn what_waited_during_the_own_pause_is_no_testimony() {
 }
 
 #[test]
-fn a_heartbeat_that_gossip_brings_late_does_not_put_off_the_loss() {
+fn delayed_gossip_heartbeat_does_not_postpone_loss() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.pass(Duration::from_millis(1_500));
     fixture.table.gossiped(&identity("a", 1), 5, true, fixture.now);

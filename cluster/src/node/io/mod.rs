@@ -94,7 +94,7 @@ impl Io {
         match action {
             Action::Send { to, kind, payload } => {
                 if !pool.send(&to, kind, payload) {
-                    tracing::debug!(peer = %to, ?kind, "a message found no stream");
+                    tracing::debug!(peer = %to, ?kind, "dropping a message because there is no stream to the peer");
                 }
             }
             Action::Broadcast(news) => pool.broadcast(Kind::Nodes, &news),

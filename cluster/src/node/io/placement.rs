@@ -34,7 +34,7 @@ pub enum ForecastError {
     #[error("{0}")]
     Nodes(String),
     /// A node did not return its report.
-    #[error("{node} did not tell what it holds: {error}")]
+    #[error("failed to get the key report from {node}: {error}")]
     Silent {
         /// The node's name.
         node: String,
@@ -101,14 +101,14 @@ pub(in crate::node) async fn predict(
     if let Some(stranger) = remove.iter().find(|name| !nodes.contains(name)) {
         let known = nodes.join(", ");
         return Err(ForecastError::Nodes(format!(
-            "{stranger} owns nothing here and can't be removed; the nodes are {known}"
+            "cannot remove {stranger}: it is not a participant; the participants are {known}"
         )));
     }
     if let Some(known) = add.iter().find(|name| nodes.contains(name)) {
-        return Err(ForecastError::Nodes(format!("{known} is in the cluster already and can't be added")));
+        return Err(ForecastError::Nodes(format!("cannot add {known}: it is already in the cluster")));
     }
     if remove.len() >= nodes.len() + add.len() {
-        return Err(ForecastError::Nodes("nobody would be left".to_owned()));
+        return Err(ForecastError::Nodes("cannot remove all nodes".to_owned()));
     }
     let mut reports = Vec::with_capacity(nodes.len());
     for (node, answer) in nodes.iter().zip(ask_all(requests, nodes, ALL).await) {
@@ -124,12 +124,12 @@ async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {
         Ok(answer) => {
             let table = unpacked(answer);
             if table.is_none() {
-                tracing::warn!(peer, "a table of placement makes no sense and was dropped");
+                tracing::warn!(peer, "discarding an invalid placement table");
             }
             table
         }
         Err(error) => {
-            tracing::debug!(peer, %error, "a newer table of placement could not be fetched");
+            tracing::debug!(peer, %error, "failed to fetch a newer placement table");
             None
         }
     }
@@ -148,7 +148,7 @@ async fn ask_all(
 
 async fn ask(requests: Requests, node: Name, what: &'static [u8]) -> Result<Report, RequestError> {
     let answer = requests.request(&node, REPORT, Bytes::from_static(what)).await?;
-    Report::decode(&answer).ok_or_else(|| RequestError::Failed("a report that makes no sense".to_owned()))
+    Report::decode(&answer).ok_or_else(|| RequestError::Failed("invalid report".to_owned()))
 }
 
 /// Encodes a table with its epoch.
@@ -162,7 +162,7 @@ fn packed(table: &Table) -> Bytes {
 fn unpacked(answer: Bytes) -> Option<Table> {
     let epoch = u64::from_be_bytes(*answer.first_chunk()?);
     Table::decode(epoch, answer.slice(size_of::<u64>()..))
-        .inspect_err(|error| tracing::debug!(%error, "a table was not decoded"))
+        .inspect_err(|error| tracing::debug!(%error, "failed to decode a placement table"))
         .ok()
 }
 
@@ -172,7 +172,7 @@ mod tests {
     use crate::placement::Version;
 
     #[test]
-    fn a_packed_table_comes_out_as_it_went_in() {
+    fn table_round_trips_with_epoch() {
         let table = Table::following(
             Version { epoch: 4, digest: 0 },
             "a",

@@ -366,19 +366,19 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_join_addresses_is_a_cluster_at_once() {
+    fn node_without_join_addresses_joins_immediately() {
         let (mut join, now) = join(&[]);
         assert_eq!(join.phase(ALONE, now), Phase::Joined);
     }
 
     #[test]
-    fn a_joined_node_ends_the_search_whatever_else_is_open() {
+    fn joined_peer_ends_the_search() {
         let (mut join, now) = with_outcomes(&[Outcome::Silent, Outcome::Rejected]);
         assert_eq!(join.phase(Others { joined: 1, searching: 3, alive: 4 }, now), Phase::Joined);
     }
 
     #[test]
-    fn a_node_alone_goes_on_after_a_minute_without_what_is_silent_or_no_collector() {
+    fn lone_node_skips_silent_and_foreign_addresses_after_a_minute() {
         for outcomes in [
             &[Outcome::Silent][..],
             &[Outcome::Foreign],
@@ -392,11 +392,11 @@ mod tests {
         let (mut unanswered, now) = join(&["peers"]);
         unanswered.resolved(0, Resolved::Failed);
         unanswered.round(|_| false);
-        assert_eq!(after(unanswered, now, ALONE, 60), Phase::Joined, "name servers that give no answer");
+        assert_eq!(after(unanswered, now, ALONE, 60), Phase::Joined, "DNS lookups that fail");
     }
 
     #[test]
-    fn an_address_that_is_now_silent_and_now_refuses_holds_nobody_up_for_longer() {
+    fn flapping_address_does_not_extend_the_wait() {
         let (mut join, now) = with_outcomes(&[Outcome::Silent]);
         let phase = |second| {
             let (outcome, now) = (
@@ -410,13 +410,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_not_looked_yet_waits() {
+    fn node_waits_until_first_round() {
         let (untried, now) = join(&["peers"]);
         assert_eq!(after(untried, now, ALONE, 3600), Phase::Searching);
     }
 
     #[test]
-    fn a_node_alone_that_a_collector_refuses_waits_for_ever_and_a_minute_after_that_one_has_fallen_silent() {
+    fn lone_node_waits_while_a_peer_rejects_it() {
         let (join, now) = with_outcomes(&[Outcome::Refused, Outcome::Rejected, Outcome::Silent]);
         assert_eq!(after(join, now, ALONE, 3600), Phase::Searching);
         let (mut join, now) = with_outcomes(&[Outcome::Rejected]);
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn refusing_absent_and_own_addresses_let_a_cluster_start_after_the_grace() {
+    fn accounted_addresses_allow_bootstrap_after_grace() {
         for outcomes in [&[Outcome::Refused][..], &[Outcome::Own], &[Outcome::Own, Outcome::Refused]] {
             let (join, now) = with_outcomes(outcomes);
             assert_eq!(after(join, now, ALONE, 4), Phase::Searching, "{outcomes:?}");
@@ -436,12 +436,12 @@ mod tests {
         }
         let (mut absent, now) = join(&["peers"]);
         absent.resolved(0, Resolved::Absent);
-        assert!(absent.may_lack_peers(), "records may come late");
+        assert!(absent.may_lack_peers(), "DNS records may appear late");
         assert_eq!(after(absent, now, ALONE, 5), Phase::Joined);
     }
 
     #[test]
-    fn the_grace_begins_anew_when_an_address_becomes_uncertain() {
+    fn grace_restarts_when_address_becomes_silent() {
         let (mut join, now) = with_outcomes(&[Outcome::Refused]);
         assert_eq!(join.phase(ALONE, now), Phase::Searching);
         let later = now + Duration::from_secs(4);
@@ -454,13 +454,13 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_reached_each_other_and_wait_for_nobody_form_a_cluster_at_once() {
+    fn peers_that_reached_each_other_bootstrap_immediately() {
         let (mut join, now) = with_outcomes(&[Outcome::Own, Outcome::Reached, Outcome::Reached]);
         assert_eq!(join.phase(Others { joined: 0, searching: 0, alive: 2 }, now), Phase::Joined);
     }
 
     #[test]
-    fn a_bootstrapping_node_waits_for_peers_that_still_search_but_not_for_ever() {
+    fn wait_for_searching_peers_is_bounded() {
         let others = Others { joined: 0, searching: 1, alive: 1 };
         let (join, now) = with_outcomes(&[Outcome::Reached]);
         assert_eq!(after(join, now, others, 59), Phase::Bootstrapping);
@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_in_company_go_on_without_a_silent_address_after_its_grace() {
+    fn connected_peers_skip_silent_address_after_grace() {
         let others = Others { joined: 0, searching: 0, alive: 1 };
         let (join, now) = with_outcomes(&[Outcome::Reached, Outcome::Silent]);
         assert_eq!(join.unaccounted(), ["10.0.0.2:1"]);
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cautious_minority_waits_for_silent_addresses_without_end() {
+    fn minority_waits_indefinitely_under_majority_policy() {
         let outcomes = [Outcome::Reached, Outcome::Silent, Outcome::Silent];
         for (alive, phase) in [(0, Phase::Searching), (1, Phase::Searching), (2, Phase::Joined)] {
             let (join, now) = with_outcomes(&outcomes);
@@ -493,19 +493,19 @@ mod tests {
         assert_eq!(
             after(join.cautious(true), now, ALONE, 60),
             Phase::Joined,
-            "where Alloy runs there is no voter"
+            "an address where Alloy runs is not a voter"
         );
     }
 
     #[test]
-    fn an_address_that_no_longer_resolves_is_no_longer_waited_for() {
+    fn address_removed_from_dns_is_not_awaited() {
         let (mut join, now) = with_outcomes(&[Outcome::Reached, Outcome::Silent]);
         join.resolved(0, Resolved::Addrs(vec![addr(1)]));
         assert_eq!(join.phase(Others { joined: 0, searching: 0, alive: 1 }, now), Phase::Joined);
     }
 
     #[test]
-    fn rounds_are_bounded_and_take_turns() {
+    fn rounds_are_bounded_and_rotate_addresses() {
         let (mut join, now) = join(&["peers"]);
         let all: Vec<_> = (1..=12).map(addr).collect();
         join.resolved(0, Resolved::Addrs(all.clone()));
@@ -518,11 +518,11 @@ mod tests {
                 seen.insert(addr);
             }
         }
-        assert_eq!(seen.len(), 11, "all but the known one");
+        assert_eq!(seen.len(), 11, "all addresses except the known one must be dialed");
     }
 
     #[test]
-    fn pauses_grow_up_to_two_seconds() {
+    fn backoff_doubles_up_to_two_seconds() {
         let (mut join, _) = join(&["peers"]);
         let pauses: Vec<_> = (0..6)
             .map(|_| {

@@ -64,12 +64,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_is_news_once_whatever_its_words_and_again_after_it_was_over() {
+    fn reason_is_new_once_until_cleared() {
         let mut failures = Failures::default();
         assert!(failures.note("a:1", Step::Tls, "expired 22 seconds ago", "renew"));
         assert!(!failures.note("a:1", Step::Tls, "expired 23 seconds ago", "renew"));
         assert!(failures.note("a:1", Step::Tcp, "refused", "start it"));
-        assert!(!failures.note("a:1", Step::Tls, "expired 25 seconds ago", "renew"), "on and off again");
+        assert!(
+            !failures.note("a:1", Step::Tls, "expired 25 seconds ago", "renew"),
+            "alternating reasons are not new"
+        );
         assert_eq!(failures.cause("a:1"), Some("expired 25 seconds ago"));
         assert!(failures.note("b:1", Step::Tls, "expired 22 seconds ago", "renew"), "another peer");
         failures.forget("a:1");
@@ -78,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_resolves_again_keeps_what_its_peer_failed_with() {
+    fn successful_lookup_clears_only_lookup_failures() {
         let mut failures = Failures::default();
         failures.note("a:1", Step::Dns, "no records", "check the name");
         failures.note("a:1", Step::Tcp, "refused", "start it");
@@ -88,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn stored_failures_are_bounded() {
         let mut failures = Failures::default();
         for index in 0..3 * MAX_PEERS {
             failures.note(&index.to_string(), Step::Tcp, "refused", "start it");

@@ -135,9 +135,7 @@ impl Join {
     }
 
     pub(super) fn quorum_regained(&mut self, cx: &mut Context) {
-        tracing::info!(
-            "a majority of the cluster hears this node: it synchronises with its peers and goes on"
-        );
+        tracing::info!("quorum regained; synchronizing with peers before resuming");
         self.progress.set_trouble(cx, None);
         self.resync.require(cx);
     }

@@ -38,7 +38,7 @@ pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<Consequence> {
     tracing::error!(
         cause,
         remedy = Reason::Conflict.remedy(),
-        "another process has taken this node's name: this one stops scraping and stays a viewer"
+        "another process has taken this node's name; this node stops scraping and remains a viewer"
     );
     cx.metrics.gossip_event("node_conflict");
     cx.signal(Signal::NameLost);
@@ -48,21 +48,24 @@ pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<Consequence> {
 /// Clears the name conflict after a peer admitted this node.
 pub(super) fn admitted(cx: &mut Context, by: &Identity) {
     if cx.record.set_name_conflict(false) {
-        tracing::info!(node = %by.name, "this node has its name for itself again");
+        tracing::info!(node = %by.name, "node name conflict resolved");
     }
 }
 
 /// Clears the name conflict when the node proceeds without the peers that rejected it.
 pub(super) fn forget(cx: &mut Context) {
     if cx.record.set_name_conflict(false) {
-        tracing::info!("nobody is left who knows of another process with this node's name");
+        tracing::info!("node name conflict cleared because no remaining peer reports it");
     }
 }
 
 /// Switches to a generation above the one that peers remember. Keys held under the old generation are
 /// released.
 fn start_anew(cx: &mut Context, generation: u64) -> Consequence {
-    tracing::info!(generation, "peers remember a later process of this node's name: starting above it");
+    tracing::info!(
+        generation,
+        "peers remember a later generation of this node; switching to a higher generation"
+    );
     cx.change_record(|record| record.identity.generation = generation);
     cx.members.set_me(cx.me().identity.clone());
     cx.signal(Signal::NewGeneration);

@@ -55,13 +55,7 @@ impl Progress {
         let failed =
             |cause| JoinEvent::Failed { peer: peer.to_owned(), step, cause, remedy: remedy.to_owned() };
         if self.failures.note(peer, step, &cause, remedy) {
-            tracing::warn!(
-                peer,
-                step = step.as_str(),
-                cause,
-                remedy,
-                "the connection to another node failed"
-            );
+            tracing::warn!(peer, step = step.as_str(), cause, remedy, "failed to connect to a peer");
             self.tell(cx, failed(cause));
         } else if !self.has_trouble && !cx.has_joined() {
             // The failure was already logged and persists.
@@ -117,13 +111,13 @@ impl Progress {
     pub(super) fn joined(&mut self, cx: &Context, new_cluster: bool, unaccounted: &[String]) {
         let nodes = cx.members.summary().count;
         match (new_cluster, !unaccounted.is_empty()) {
-            (false, _) => tracing::info!(nodes, "this node has joined its cluster"),
-            (true, false) => tracing::info!(nodes, "this node has started a new cluster"),
+            (false, _) => tracing::info!(nodes, "joined the cluster"),
+            (true, false) => tracing::info!(nodes, "started a new cluster"),
             (true, true) => tracing::warn!(
                 nodes,
                 without = self.causes(unaccounted),
-                "this node has started a new cluster without having reached all join addresses: what scrapes there scrapes the same targets \
-                 too, until it is reached or stopped"
+                "started a new cluster without reaching all join addresses; a collector at those \
+                 addresses scrapes the same targets until it is reached or stopped"
             ),
         }
         self.ring_to_tell = Some((new_cluster, cx.now));
@@ -171,8 +165,8 @@ impl Progress {
 
     pub(super) fn resynced(&self) {
         match self.admitted {
-            true => tracing::info!("this node has asked the others and scrapes again"),
-            false => tracing::debug!("this node has synchronised with its peers"),
+            true => tracing::info!("synchronized with peers; scraping resumes"),
+            false => tracing::debug!("synchronized with peers"),
         }
     }
 }

@@ -78,13 +78,13 @@ impl Readiness {
             tracing::warn!(
                 participants,
                 wanted,
-                "the cluster begins work below its wanted size: the wait timed out"
+                "timed out waiting for the minimum cluster size; starting work anyway"
             );
         }
         if enough || timed_out {
             cx.change_record(|record| record.ready = true);
         } else if !std::mem::replace(&mut self.warned_of_size, true) {
-            tracing::info!(participants, wanted, "the cluster waits for its wanted size");
+            tracing::info!(participants, wanted, "waiting for the minimum cluster size");
             return Some(JoinEvent::BelowSize { participants, wanted });
         }
         None

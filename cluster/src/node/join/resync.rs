@@ -78,7 +78,7 @@ impl Resync {
         match result {
             Ok(_) => self.finish(),
             Err(error) => {
-                tracing::debug!(%error, "synchronising with a peer failed");
+                tracing::debug!(%error, "failed to synchronize with a peer");
                 self.exchange = Exchange::Needed(cx.now + cx.config.gossip_interval / 2);
             }
         }

@@ -65,7 +65,7 @@ fn refusal(reason: Reason, generation: u64) -> DialError {
 }
 
 #[test]
-fn a_node_looks_once_it_is_configured_and_tells_each_step() {
+fn configured_node_joins_and_reports_each_step() {
     let mut node = Fixture::new();
     assert!(node.after(60_000).is_empty());
     node.round(welcome());
@@ -77,17 +77,23 @@ fn a_node_looks_once_it_is_configured_and_tells_each_step() {
     ];
     assert_eq!(node.told[1..], steps);
     assert!(node.after(59_000).is_empty());
-    assert!(matches!(node.after(1_000)[..], [Action::Resolve { .. }]), "the rejoin interval");
+    assert!(
+        matches!(node.after(1_000)[..], [Action::Resolve { .. }]),
+        "expected a lookup after the rejoin interval"
+    );
 }
 
 #[test]
-fn a_node_that_began_without_a_silent_address_looks_again_though_rejoining_is_off() {
+fn silent_address_is_retried_even_with_rejoin_disabled() {
     let mut node = Fixture::new();
     node.cx.configure().rejoin_interval = Duration::ZERO;
     node.round(Err(ConnectError::TimedOut.into()));
     node.cx.pass(2_000);
     node.round(Err(ConnectError::TimedOut.into()));
-    assert!(matches!(node.told[1..], [JoinEvent::Failed { .. }, JoinEvent::Waiting { .. }]), "told once");
+    assert!(
+        matches!(node.told[1..], [JoinEvent::Failed { .. }, JoinEvent::Waiting { .. }]),
+        "the failure must be reported once"
+    );
     assert!(node.after(60_000).is_empty() && node.cx.has_joined());
     node.cx.pass(10_000);
     node.round(welcome());
@@ -95,7 +101,7 @@ fn a_node_that_began_without_a_silent_address_looks_again_though_rejoining_is_of
 }
 
 #[test]
-fn a_node_that_is_found_or_was_late_asks_for_a_list_before_it_claims() {
+fn discovered_or_fenced_node_resyncs_before_claiming() {
     let mut node = Fixture::new();
     node.cx.members.met(Record::named("seed"), node.cx.now);
     assert!(matches!(node.after(0)[..], [Action::Resync(_)]));
@@ -103,13 +109,13 @@ fn a_node_that_is_found_or_was_late_asks_for_a_list_before_it_claims() {
     assert!(matches!(node.after(250)[..], [Action::Resync(_)]));
     node.join.fenced(&node.cx);
     assert!(matches!(node.give(JoinInput::Resynced(welcome()))[..], [Action::Resync(_)]));
-    assert!(!node.join.is_synced(&node.cx), "that list is from before the fence");
+    assert!(!node.join.is_synced(&node.cx), "the member list predates the fence");
     node.give(JoinInput::Resynced(welcome()));
     assert!(node.join.is_synced(&node.cx));
 }
 
 #[test]
-fn only_a_later_process_takes_the_name_of_a_node_that_works() {
+fn only_newer_process_takes_name_of_joined_node() {
     let mut node = Fixture::new();
     node.round(welcome());
     node.join.dial_failed(&mut node.cx, seed(), &refusal(Reason::Conflict, 0));
@@ -123,16 +129,16 @@ fn only_a_later_process_takes_the_name_of_a_node_that_works() {
 }
 
 #[test]
-fn a_node_starts_above_the_generation_that_peers_remember() {
+fn node_switches_to_generation_above_remembered_one() {
     let mut node = Fixture::new();
     node.round(Err(refusal(Reason::Generation, 7)));
     assert_eq!((node.cx.me().identity.generation, node.cx.signals()), (8, vec![Signal::NewGeneration]));
     node.join.dial_failed(&mut node.cx, seed(), &refusal(Reason::Generation, u64::MAX));
-    assert_eq!(node.cx.me().identity.generation, 8, "there is none above that");
+    assert_eq!(node.cx.me().identity.generation, 8, "no generation exists above u64::MAX");
 }
 
 #[test]
-fn a_new_cluster_waits_for_its_size_until_the_timeout() {
+fn new_cluster_waits_for_minimum_size_until_timeout() {
     let mut node = Fixture::new();
     node.cx.configure().wait_for_size = 2;
     node.cx.configure().wait_timeout = Duration::from_secs(30);
@@ -144,7 +150,7 @@ fn a_new_cluster_waits_for_its_size_until_the_timeout() {
 }
 
 #[test]
-fn a_node_that_is_discovering_stays_a_viewer_while_another_node_works() {
+fn discovering_node_stays_viewer_while_a_peer_works() {
     let mut node = Fixture::new();
     node.give(JoinInput::Discovering(true));
     node.round(welcome());
@@ -152,7 +158,7 @@ fn a_node_that_is_discovering_stays_a_viewer_while_another_node_works() {
     node.give(JoinInput::Discovering(false));
     assert_eq!(node.cx.me().state, State::Participant);
     node.give(JoinInput::Discovering(true));
-    assert_eq!(node.cx.me().state, State::Participant, "a participant never steps back");
+    assert_eq!(node.cx.me().state, State::Participant, "a participant never becomes a viewer again");
 
     let mut alone = Fixture::new();
     alone.give(JoinInput::Discovering(true));
@@ -184,7 +190,7 @@ fn resolve(node: &mut Fixture, result: Result<Vec<SocketAddr>, ResolveError>) {
 }
 
 #[test]
-fn a_cached_response_without_this_node_starts_no_cluster() {
+fn stale_dns_response_does_not_start_a_cluster() {
     for stale in [Err(ResolveError::dns(true, "NXDOMAIN".into())), Ok(vec![seed()])] {
         let mut node = in_pod(stale);
         assert!(matches!(node.after(31_000)[..], [Action::Resolve { .. }]));
@@ -199,7 +205,7 @@ fn a_cached_response_without_this_node_starts_no_cluster() {
 }
 
 #[test]
-fn a_service_that_lists_only_ready_pods_does_not_block_the_first_pod() {
+fn ready_only_service_does_not_block_first_pod() {
     let mut node = in_pod(Err(ResolveError::dns(true, "NXDOMAIN".into())));
     node.after(39_000);
     assert!(!node.cx.has_joined());
@@ -208,7 +214,7 @@ fn a_service_that_lists_only_ready_pods_does_not_block_the_first_pod() {
 }
 
 #[test]
-fn a_stale_response_that_leads_to_a_cluster_is_joined_at_once() {
+fn cluster_found_through_stale_response_is_joined_immediately() {
     let mut node = Fixture::new();
     node.cx.configure().dns_is_cached = true;
     node.join = Join::new(&node.cx);
@@ -217,7 +223,7 @@ fn a_stale_response_that_leads_to_a_cluster_is_joined_at_once() {
 }
 
 #[test]
-fn a_node_that_finds_neither_peers_nor_targets_starts_no_cluster() {
+fn node_without_peers_or_targets_starts_no_cluster() {
     let mut node = Fixture::new();
     node.give(JoinInput::Discovering(true));
     node.give(JoinInput::Participate);

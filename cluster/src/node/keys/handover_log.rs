@@ -118,26 +118,26 @@ impl Moves {
             let (missed_scrapes, most_missed) = (some(tally.gap_slots), some(tally.longest_gap));
             match way {
                 Way::From(from) => {
-                    tracing::info!(%component, %from, targets, missed_scrapes, most_missed, "targets were taken over from another node");
+                    tracing::info!(%component, %from, targets, missed_scrapes, most_missed, "took over targets from another node");
                 }
                 Way::Back(node) => {
-                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, "targets stay here: the other node did not take them");
+                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, "resumed targets after another node declined the handover");
                 }
                 Way::To(to) => {
-                    tracing::info!(%component, %to, targets, "targets were handed over to another node")
+                    tracing::info!(%component, %to, targets, "handed over targets to another node")
                 }
                 Way::Free(None) => {
-                    tracing::info!(%component, targets, "targets that nobody scraped are scraped here")
+                    tracing::info!(%component, targets, "claimed unowned targets")
                 }
                 Way::Free(Some(node)) => {
                     let unknown = some(tally.gap_unknown);
-                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, unknown, "targets of a node that is gone are scraped here");
+                    tracing::info!(%component, %node, targets, missed_scrapes, most_missed, unknown, "claimed the targets of a departed node");
                 }
             }
         }
         if moves.len() > MAX_LINES {
             let targets: u64 = moves.values().skip(MAX_LINES).map(|tally| tally.keys).sum();
-            tracing::info!(targets, "more targets have moved");
+            tracing::info!(targets, "additional targets moved");
         }
     }
 }
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_counted_by_the_way_they_went_with_the_slots_that_nobody_has() {
+    fn moves_are_aggregated_by_direction_with_missed_slots() {
         let mut moves = Moves::default();
         let from = |name: &str| StartReason::Handover { from: name.into() };
         for (reason, gap) in
@@ -181,7 +181,7 @@ mod tests {
         moves.tell();
         assert!(moves.untold.is_empty());
         let log = moves.log.list();
-        assert_eq!(log.len(), 3, "without those that left: {log:?}");
+        assert_eq!(log.len(), 3, "outgoing keys must not be listed: {log:?}");
         for _ in 0..REMEMBERED {
             moves.arrived(&start(from("a"), None));
             moves.tell();

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_not_known_any_more_begins_no_slot_and_its_last_one_is_remembered() {
+    fn undiscovered_key_closes_lease_and_keeps_last_slot() {
         let mut leases = LeaseSet::default();
         let one = lease();
         let other = lease();
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_back_for_a_key_that_is_not_known_is_shut() {
+    fn lease_for_undiscovered_key_is_closed_immediately() {
         let mut leases = LeaseSet::default();
         let one = lease();
         leases.know(&[spec(2)]);

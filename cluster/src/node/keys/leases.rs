@@ -218,7 +218,7 @@ impl KeyLeases {
 
     /// Releases all keys after this node lost quorum.
     pub(in crate::node) fn isolate(&mut self, cx: &mut Context) {
-        tracing::warn!(held = self.held(), "no majority of the cluster hears this node: it stops scraping");
+        tracing::warn!(held = self.held(), "quorum lost; this node stops scraping");
         self.input(cx, Ownership::isolate);
     }
 
@@ -243,7 +243,7 @@ impl KeyLeases {
             .map(|(id, _)| id.clone())
             .collect();
         for id in late {
-            tracing::warn!(domain = %id.0, key = id.1, "the component gave nothing to hand over in time");
+            tracing::warn!(domain = %id.0, key = id.1, "timed out waiting for the component's handover state");
             self.answer(&id, None);
         }
         self.input(cx, |machine, now| machine.tick(now));
@@ -286,7 +286,7 @@ impl KeyLeases {
                 if late_ms > 0 {
                     tracing::warn!(
                         late_ms,
-                        "this node was late: it stops scraping until it has synchronised with its peers"
+                        "this node stalled; scraping is paused until it has synchronized with its peers"
                     );
                 }
                 self.fence_all();

@@ -35,7 +35,7 @@ mod tests {
     use crate::placement::Basis;
 
     #[test]
-    fn only_keys_that_left_have_a_next_owner_and_the_last_move_counts() {
+    fn next_owner_comes_from_latest_outgoing_move() {
         let owner = |key, last_move| Owner {
             domain: "scrape".into(),
             key,

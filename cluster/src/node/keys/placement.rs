@@ -172,7 +172,7 @@ impl PlacementCoordinator {
             Ok(_) => Err(RETRY),
             // Earlier releases do not support the request, so the table is unchanged during an upgrade.
             Err(error) => {
-                tracing::debug!(%node, %error, "no table of placement is written: a node did not tell what it holds");
+                tracing::debug!(%node, %error, "skipping placement planning because a node did not return its report");
                 Err(if matches!(error, RequestError::Failed(_)) { PERIOD } else { RETRY })
             }
         };
@@ -203,7 +203,7 @@ impl PlacementCoordinator {
             epoch = plan.table.version().epoch,
             keys = plan.table.len(),
             moved = plan.moved,
-            "a table of placement was written"
+            "wrote a placement table"
         );
         adopt(cx, plan.table)
     }
@@ -221,7 +221,7 @@ fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
         epoch = version.epoch,
         author = table.author(),
         keys = table.len(),
-        "this node goes by another table of placement"
+        "switched to a newer placement table"
     );
     cx.change_record(|record| record.placement = version);
     Some(Arc::new(table))
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_by_name_asks_once_the_nodes_are_stable_and_again_if_one_is_silent() {
+    fn author_requests_reports_when_stable_and_retries_on_timeout() {
         assert!(after(3_000, &mut among(&["a"])).is_empty());
         let node = &mut among(&["z"]);
         assert!(after(2_500, node).is_empty());
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_table_is_fetched_adopted_and_told_once() {
+    fn newer_table_is_fetched_and_applied_once() {
         let node = &mut among(&[]);
         let table = Table::following(Version::default(), "a", Vec::new(), [].into());
         node.0.hear_of(Record { placement: table.version(), ..Record::named("a") });
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_is_the_largest_load_over_the_mean() {
+    fn ratio_is_max_load_over_mean() {
         assert!((ratio([1, 2, 3].into_iter()) - 1.5).abs() < 1e-9);
         assert!(ratio([0, 0].into_iter()).abs() < 1e-9);
         assert!(ratio(std::iter::empty()).abs() < 1e-9);

@@ -93,12 +93,13 @@ impl TargetSets {
                     peer = %name,
                     ours,
                     theirs,
-                    "a node of the same configuration has discovered other targets than this node for {} s: a discovery may fail or lag \
-                     on one of them, or differ in what makes targets' keys; a target that only one knows is scraped by that one",
-                    DIFFERS_AFTER.as_secs()
+                    duration_seconds = DIFFERS_AFTER.as_secs(),
+                    "a peer with the same configuration has discovered different targets: discovery may be \
+                                         failing or lagging on one node, or target keys may depend on the node; a target that \
+                                         only one node discovers is scraped by that node"
                 ),
                 Finding::Agrees { name } => {
-                    tracing::info!(peer = %name, "a node has discovered the same targets as this node again")
+                    tracing::info!(peer = %name, "the peer's discovered targets match this node's again")
                 }
             }
         }
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_said_once_after_two_minutes_and_its_end() {
+    fn mismatch_is_reported_once_after_two_minutes_and_on_recovery() {
         let theirs = |second| record("b", if (10..500).contains(&second) { 3 } else { 4 });
         let differs = Finding::Differs { name: "b".into(), ours: 4, theirs: 3 };
         assert_eq!(
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lags_or_is_ahead_agrees() {
+    fn lagging_or_leading_peer_is_not_a_mismatch() {
         let now = |second: u64| second / 10;
         assert_eq!(findings(600, now, |second| record("b", now(second.saturating_sub(45)))), []);
         assert_eq!(findings(600, now, |second| record("b", now(second + 45))), []);
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_another_configuration_state_or_version_are_not_compared() {
+    fn peers_with_other_config_state_or_version_are_skipped() {
         let other = |change: fn(&mut Record)| {
             findings(
                 300,
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_starts_anew_has_its_time_again() {
+    fn peer_restart_resets_mismatch_timer() {
         let reborn = |second: u64| {
             let mut reborn = record("b", 3);
             reborn.identity.generation += second / 100;
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn digest_history_is_bounded() {
         let mut sets = TargetSets::default();
         let now = Instant::now();
         for keys in 0..1_000 {

@@ -53,12 +53,12 @@ impl Admission {
             }
             Some(Presence::Alive | Presence::Lost) => Ok(admit(cx, hello, quorum)),
             // A process that has left must return with a higher generation.
-            Some(Presence::Left) => Err(too_old(peer, "this process has said goodbye")),
+            Some(Presence::Left) => Err(too_old(peer, "this process has already left the cluster")),
             None if has_room => return self.check(cx, hello, verdict),
-            None if cx.members.is_full() => {
-                Err(Reason::Full.reject("the list of nodes has no room for another name"))
+            None if cx.members.is_full() => Err(Reason::Full.reject("the member table is full")),
+            None => {
+                Err(Reason::Full.reject("the gossip digest has no capacity for a node name of this length"))
             }
-            None => Err(Reason::Full.reject("gossip has no room for another node of this name's length")),
         };
         // The handshake may have timed out and dropped its receiver.
         drop(verdict.send(answer));
@@ -104,7 +104,7 @@ fn is_gone(
     match found {
         Ok(found) if found == *old => Err(conflict(cx, old, "live process")),
         Err(error) if !error.nobody_there() && !quorum.is_given_up(old) => {
-            Err(conflict(cx, old, "process, lost to no majority so far,"))
+            Err(conflict(cx, old, "process whose loss no majority has confirmed"))
         }
         _ => Ok(()),
     }
@@ -112,13 +112,13 @@ fn is_gone(
 
 /// Checks that the new peer itself responds at its advertised address.
 fn is_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Result<(), Reject> {
-    let unreachable = format!("this peer can't reach the advertised address {}", peer.addr);
+    let unreachable = format!("this peer cannot reach the advertised address {}", peer.addr);
     Err(match found {
         Ok(found) if found == *peer => return Ok(()),
         // The peer has restarted in the meantime, or responded under the generation that it is about to
         // replace.
         Ok(found) if found.name == peer.name && found.addr == peer.addr => {
-            Reason::Unavailable.reject("the process has changed meanwhile; try again")
+            Reason::Unavailable.reject("the process restarted during the check; retry")
         }
         Ok(found) => Reason::Advertise.reject(format!(
             "the advertised address {} leads to the node \"{}\" at {}",
@@ -135,7 +135,7 @@ fn is_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Result<(
 fn is_latest(cx: &Context, peer: &Identity) -> Result<(), Reject> {
     let known = cx.members.get(&peer.name).map(|(known, _)| &known.identity);
     let later = known.filter(|known| *known != peer && known.generation >= peer.generation);
-    later.map_or(Ok(()), |later| Err(too_old(later, "a later process of this name is remembered")))
+    later.map_or(Ok(()), |later| Err(too_old(later, "a later process with this name is known")))
 }
 
 fn conflict(cx: &Context, holder: &Identity, what: &str) -> Reject {
@@ -215,18 +215,18 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_must_answer_at_its_address_and_a_member_is_not_checked_again() {
+    fn new_peer_must_be_reachable_and_is_checked_once() {
         let cx = &mut Context::among(&["a", "b"]);
         let new = elsewhere("new", 1);
         assert_eq!(verdict(cx, &new, refused(), None), Err(Reason::Advertise));
         assert_eq!(verdict(cx, &new, Ok(elsewhere("other", 1)), None), Err(Reason::Advertise));
         assert_eq!(verdict(cx, &new, Ok(new.clone()), None), Ok(2));
         assert!(matches!(cx.actions()[..], [Action::Broadcast(_)]));
-        assert_eq!(verdict(cx, &new, refused(), None), Ok(0), "it knows the same members");
+        assert_eq!(verdict(cx, &new, refused(), None), Ok(0), "the peer already has the same members");
     }
 
     #[test]
-    fn a_name_is_free_once_its_process_is_gone_as_far_as_the_policy_wants_to_know() {
+    fn name_is_free_once_policy_confirms_old_process_is_gone() {
         let new = elsewhere("a", 2);
         for (policy, old, expected) in [
             (PartitionPolicy::Both, Ok(Record::named("a").identity), Err(Reason::Conflict)),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_no_later_than_the_remembered_one_must_start_above_it() {
+    fn outdated_generation_is_rejected() {
         for new in [elsewhere("a", 0), elsewhere("a", 1)] {
             let cx = &mut Context::among(&["a"]);
             assert_eq!(verdict(cx, &new, Ok(new.clone()), Some(refused())), Err(Reason::Generation));

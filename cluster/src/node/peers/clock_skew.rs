@@ -53,12 +53,12 @@ impl ClockSkew {
                 tracing::warn!(
                     %peer,
                     ahead_ms = skew.ahead_ms,
-                    remedy = "let NTP set the clocks of all nodes",
-                    "a node's clock differs from this node's: after a crash its targets may miss or repeat a slot"
+                    remedy = "synchronize the clocks of all nodes with NTP",
+                    "a peer's clock is skewed; after a crash its targets may miss or repeat a slot"
                 );
             }
         } else if skew.ahead_ms.unsigned_abs() < RECOVERED_MS && self.warned.remove(peer) {
-            tracing::info!(%peer, ahead_ms = skew.ahead_ms, "a node's clock agrees with this node's again");
+            tracing::info!(%peer, ahead_ms = skew.ahead_ms, "a peer's clock skew is back within the limit");
         }
     }
 }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_off_once_that_is_certain_and_until_it_is_well_within_the_limit() {
+    fn skew_warning_has_hysteresis() {
         let mut clocks = ClockSkew::default();
         let limit = REPORTED_OFFSET_MS as i64;
         for (ahead_ms, within_ms, warned) in

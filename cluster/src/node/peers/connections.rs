@@ -357,7 +357,7 @@ fn report_refusal(cx: &mut Context, peer: &Identity, error: &DialError) -> bool 
     // network may be at fault. Under `majority`, only proof that the process is gone counts.
     let has_witness = cx.members.summary().count > 2 && cx.config.partition_policy == PartitionPolicy::Both;
     let refused = error.nobody_there() || (error.unreachable() && has_witness);
-    tracing::debug!(?peer, %error, refused, "the stream to a peer is down");
+    tracing::debug!(?peer, %error, refused, "stream to peer closed");
     if cx.members.unlinked(peer, refused, cx.now) {
         cx.broadcast(&Nodes { refused: vec![Process::from(peer)], ..cx.record.news() });
     }

@@ -143,11 +143,8 @@ impl Hearsay {
             return;
         }
         match gossips {
-            true => tracing::info!(nodes, "gossip runs again"),
-            false => tracing::info!(
-                nodes,
-                "gossip rests in a cluster of this size; nodes ask each other about silent ones"
-            ),
+            true => tracing::info!(nodes, "gossip enabled again"),
+            false => tracing::info!(nodes, "gossip disabled at this cluster size; using indirect probes"),
         }
         cx.act(Action::Gossip(gossips));
     }
@@ -194,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn three_are_asked_about_a_silent_node_and_a_late_answer_counts_from_the_question() {
+    fn silent_node_is_probed_and_response_dated_from_request() {
         let cx = &mut Context::among(&["quiet"]);
         let mut connections = Connections::default();
         cx.pass(4_000);
@@ -214,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn hearsay_is_not_passed_on_as_a_sign_of_life() {
+    fn relayed_record_is_not_reported_as_heard() {
         let cx = &mut Context::among(&["a"]);
         cx.hear_of(Record::named("quiet"));
         answer(cx, &who("a"), &Probe { silent: vec![Process::from(&who("quiet"))], ..Probe::default() });
@@ -222,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_sent_to_who_has_another_one() {
+    fn member_list_is_sent_only_if_hash_differs() {
         let cx = &mut Context::among(&["a", "b"]);
         for hash in [cx.members.summary().hash, 7] {
             answer(cx, &who("a"), &Probe { members_hash: Some(hash), ..Probe::default() });
@@ -231,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_the_digest_gossip_rests_and_only_an_earlier_release_finds_no_room() {
+    fn full_digest_disables_gossip_and_rejects_only_simplex_peers() {
         let cx = &mut Context::among(&[]);
         let mut hearsay = Hearsay::new(cx);
         (0..1_000).for_each(|index| cx.hear_of(Record::named(&format!("collector-{index}"))));

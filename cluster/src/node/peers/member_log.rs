@@ -47,21 +47,21 @@ impl MemberLog {
             Some(0) => {}
             Some(kept) => tracing::warn!(
                 kept,
-                "nodes come and go so often that not all changes are told: does a peer invent them?"
+                "suppressed log lines for frequent membership changes; a peer may be sending fake nodes"
             ),
         }
         match change {
             Change::Joined(who) => {
-                tracing::info!(node = %who.name, addr = %who.addr, "a node has joined the cluster")
+                tracing::info!(node = %who.name, addr = %who.addr, "node joined the cluster")
             }
             Change::Replaced { old, new } => {
-                tracing::info!(node = %new.name, old = %old.addr, new = %new.addr, "a node has started anew");
+                tracing::info!(node = %new.name, old = %old.addr, new = %new.addr, "node restarted");
             }
             Change::Left(who) => {
-                tracing::info!(node = %who.name, addr = %who.addr, "a node has left the cluster")
+                tracing::info!(node = %who.name, addr = %who.addr, "node left the cluster")
             }
             Change::Lost { who, why } => {
-                tracing::warn!(node = %who.name, addr = %who.addr, why, "a node was lost without a goodbye")
+                tracing::warn!(node = %who.name, addr = %who.addr, why, "node lost without leaving gracefully")
             }
             Change::Updated(_) | Change::Superseded(_) => {}
         }
@@ -90,12 +90,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_told_whole_and_a_flood_once_a_second() {
+    fn burst_is_logged_and_flood_is_rate_limited() {
         let start = Instant::now();
         let mut budget = MemberLog::new(start);
         assert_eq!((0..BURST).filter_map(|_| budget.spend(start)).count(), BURST as usize);
         assert_eq!((budget.spend(start), budget.spend(start)), (None, None));
-        assert_eq!(budget.spend(start + PAUSE), Some(2), "what was not told is told of");
+        assert_eq!(budget.spend(start + PAUSE), Some(2), "suppressed lines must be counted");
         assert_eq!(budget.spend(start + PAUSE), None);
         let later = start + PAUSE * (2 * BURST);
         assert_eq!((0..2 * BURST).filter_map(|_| budget.spend(later)).count(), BURST as usize);

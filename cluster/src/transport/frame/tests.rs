@@ -31,7 +31,7 @@ fn seals() -> (Seal, Seal) {
 }
 
 #[tokio::test]
-async fn frames_arrive_whole_however_the_bytes_are_cut() {
+async fn frames_are_read_across_any_chunk_boundaries() {
     let messages = [(Kind::Ping, vec![]), (Kind::Gossip, vec![7; 300]), (Kind::Ownership, b"x".to_vec())];
     let bytes = written(None, &messages).await;
     for chunk in [1, 2, 3, 5, 64, 4096] {
@@ -45,7 +45,7 @@ async fn frames_arrive_whole_however_the_bytes_are_cut() {
 }
 
 #[tokio::test]
-async fn a_message_longer_than_a_frame_is_put_together_again() {
+async fn fragmented_message_is_reassembled() {
     let message: Vec<u8> = (0..MAX_PAYLOAD * 2 + 17).map(|index| index as u8).collect();
     let (sealing, checking) = seals();
     let bytes = written(Some(sealing), &[(Kind::Response, message.clone())]).await;
@@ -57,7 +57,7 @@ async fn a_message_longer_than_a_frame_is_put_together_again() {
 }
 
 #[tokio::test]
-async fn other_frames_pass_between_the_pieces_of_a_long_message() {
+async fn frames_interleave_with_fragments() {
     let (sender, mut receiver) = mpsc::channel(1024);
     let mut writer = FrameWriter::new(sender);
     let mut long = Bytes::from(vec![1; MAX_PAYLOAD + 1]);
@@ -76,7 +76,7 @@ async fn other_frames_pass_between_the_pieces_of_a_long_message() {
 }
 
 #[tokio::test]
-async fn a_declared_length_beyond_the_limit_ends_the_stream_before_the_bytes_come() {
+async fn oversized_length_is_rejected_before_payload_arrives() {
     let mut reader = reader_of(u32::MAX.to_be_bytes().to_vec(), 4);
     let error = reader.next().await.unwrap_err();
     assert!(matches!(error, FrameError::Oversize { length, .. } if length == u32::MAX as usize), "{error}");
@@ -85,7 +85,7 @@ async fn a_declared_length_beyond_the_limit_ends_the_stream_before_the_bytes_com
 }
 
 #[tokio::test]
-async fn fragments_beyond_the_longest_message_end_the_stream() {
+async fn fragments_beyond_message_limit_are_rejected() {
     let mut reader = reader_of(Vec::new(), 1);
     reader.established(None);
     let piece = Bytes::from(vec![0; MAX_PAYLOAD]);
@@ -97,7 +97,7 @@ async fn fragments_beyond_the_longest_message_end_the_stream() {
 }
 
 #[tokio::test]
-async fn garbage_is_a_violation_and_a_cut_connection_is_not() {
+async fn garbage_is_a_violation_but_truncation_is_not() {
     let mut unknown = reader_of(vec![0, 0, 0, 2, 99, 0], 6);
     assert_eq!(unknown.next().await, Err(FrameError::UnknownKind(99)));
     let mut short = reader_of(vec![0, 0, 0, 1, 5], 5);
@@ -111,7 +111,7 @@ async fn garbage_is_a_violation_and_a_cut_connection_is_not() {
 }
 
 #[tokio::test]
-async fn with_a_key_a_frame_that_was_changed_or_repeated_ends_the_stream() {
+async fn modified_or_replayed_frame_fails_mac_check() {
     let messages = [(Kind::Ownership, b"move a".to_vec()), (Kind::Ownership, b"move b".to_vec())];
     let (sealing, _) = seals();
     let bytes = written(Some(sealing), &messages).await;
@@ -131,7 +131,7 @@ async fn with_a_key_a_frame_that_was_changed_or_repeated_ends_the_stream() {
 }
 
 #[tokio::test]
-async fn without_a_mac_nothing_passes_once_a_key_is_agreed_on() {
+async fn frame_without_mac_is_rejected_once_key_is_agreed() {
     let bytes = written(None, &[(Kind::Ping, vec![])]).await;
     let mut reader = reader_of(bytes, 4096);
     reader.established(Some(seals().1));
@@ -139,7 +139,7 @@ async fn without_a_mac_nothing_passes_once_a_key_is_agreed_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_takes_nothing_is_given_up_after_the_write_timeout() {
+async fn blocked_write_times_out() {
     let (sender, _receiver) = mpsc::channel(1);
     let mut writer = FrameWriter::new(sender);
     writer.send(Kind::Ping, Bytes::new()).await.unwrap();
@@ -166,7 +166,7 @@ async fn compressed(messages: &[(Kind, Vec<u8>)]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn of_compressed_streams_only_gossip_is_compressed_and_all_arrives() {
+async fn only_gossip_is_compressed() {
     let messages = [
         (Kind::Gossip, vec![7; 5000]),
         (Kind::Ownership, vec![7; 5000]),
@@ -184,7 +184,7 @@ async fn of_compressed_streams_only_gossip_is_compressed_and_all_arrives() {
 }
 
 #[tokio::test]
-async fn the_mac_covers_the_compressed_bytes() {
+async fn mac_covers_compressed_bytes() {
     let mut bytes = compressed(&[(Kind::Gossip, vec![7; 5000])]).await;
     bytes[12] ^= 1;
     let mut reader = reader_of(bytes, 4096);
@@ -194,7 +194,7 @@ async fn the_mac_covers_the_compressed_bytes() {
 }
 
 #[tokio::test]
-async fn compression_where_none_was_agreed_on_and_what_does_not_come_out_are_violations() {
+async fn unnegotiated_or_oversized_compression_is_a_violation() {
     let compressed = |kind: u8, payload: &[u8]| {
         [&(payload.len() as u32 + 2).to_be_bytes()[..], &[kind, COMPRESSED], payload].concat()
     };

@@ -40,14 +40,16 @@ async fn shake(opener: &Local, accepter: &Local) -> (Result<Session, DialError>,
 
 async fn refusal(opener: &Local, accepter: &Local) -> (Reason, String, Option<Reason>) {
     let (opened, accepted) = shake(opener, accepter).await;
-    let Err(DialError::Rejected { reason, detail, .. }) = opened else { panic!("the stream was opened") };
+    let Err(DialError::Rejected { reason, detail, .. }) = opened else {
+        panic!("expected the stream to be rejected")
+    };
     (reason, detail, accepted.err().map(|refused| refused.reason))
 }
 
 const KEY: &str = "0123456789abcdef";
 
 #[tokio::test(start_paused = true)]
-async fn both_sides_learn_who_is_there_and_frames_pass() {
+async fn handshake_exchanges_identities_and_frames_flow() {
     for key in [None, Some(KEY)] {
         let (a, b) = (local("a", "blue", key), local("b", "blue", key));
         let (opened, accepted) = shake(&a, &b).await;
@@ -67,14 +69,14 @@ async fn both_sides_learn_who_is_there_and_frames_pass() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_cluster_name_is_refused_and_both_names_are_said() {
+async fn different_cluster_name_is_rejected_with_both_names() {
     let (reason, detail, counted) = refusal(&local("a", "blue", None), &local("b", "green", None)).await;
     assert_eq!((reason, counted), (Reason::Name, Some(Reason::Name)));
     assert!(detail.contains("\"green\"") && detail.contains("\"blue\""), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_key_is_refused_by_the_accepter() {
+async fn different_key_is_rejected_by_accepter() {
     let other = local("b", "blue", Some("fedcba9876543210"));
     let (reason, detail, counted) = refusal(&local("a", "blue", Some(KEY)), &other).await;
     assert_eq!((reason, counted), (Reason::Key, Some(Reason::Key)));
@@ -82,18 +84,18 @@ async fn another_key_is_refused_by_the_accepter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_on_one_side_only_is_refused_whichever_side_it_is() {
+async fn key_on_only_one_side_is_rejected() {
     let (keyed, bare) = (local("a", "blue", Some(KEY)), local("b", "blue", None));
     let (reason, detail, _) = refusal(&keyed, &bare).await;
     assert_eq!(reason, Reason::Key);
-    assert!(detail.contains("peer it dialled has none"), "{detail}");
+    assert!(detail.contains("peer that it dialed has none"), "{detail}");
     let (reason, detail, _) = refusal(&bare, &keyed).await;
     assert_eq!(reason, Reason::Key);
     assert!(detail.contains("requires a cluster key"), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_accepter_that_only_pretends_to_have_the_key_is_found_out() {
+async fn accepter_without_key_fails_proof() {
     let a = local("a", "blue", Some(KEY));
     let (dialled, accepted) = pipes();
     let impostor = async {
@@ -152,7 +154,7 @@ async fn answer_as_before(pipe: Pipe, key: &Key) -> Result<(), Reject> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_file_with_a_mark_opens_streams_to_earlier_releases_whether_theirs_has_one_or_not() {
+async fn key_file_with_bom_connects_to_earlier_releases() {
     let marked = format!("\u{feff}{KEY}");
     for theirs in [&marked, KEY] {
         // An earlier release has only the raw-bytes form of the key.
@@ -167,12 +169,12 @@ async fn a_key_file_with_a_mark_opens_streams_to_earlier_releases_whether_theirs
             );
             opened.push(session.is_ok());
         }
-        assert_eq!(opened[1..], [true, true], "at the second try at the latest");
+        assert_eq!(opened[1..], [true, true], "the second attempt must succeed");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_protocol_version_is_refused_with_both_versions() {
+async fn unsupported_protocol_version_is_rejected_with_both_versions() {
     let b = local("b", "blue", None);
     let (dialled, accepted) = pipes();
     let stranger = async {
@@ -190,7 +192,7 @@ async fn another_protocol_version_is_refused_with_both_versions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_word_of_the_node_reaches_the_opener() {
+async fn admission_rejection_reaches_opener() {
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
     let (dialled, accepted) = pipes();
     let conflict = |_| async { Err(Reject { generation: 7, ..Reason::Conflict.reject("taken") }) };
@@ -204,7 +206,7 @@ async fn the_last_word_of_the_node_reaches_the_opener() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn garbage_in_place_of_a_hello_is_refused_as_such() {
+async fn garbage_instead_of_hello_is_a_protocol_error() {
     let b = local("b", "blue", None);
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0, 0, 0, 4, 0, 0, 0xff, 0xff], &[0, 0, 0, 2, 5, 0]] {
         let (dialled, accepted) = pipes();
@@ -216,7 +218,7 @@ async fn garbage_in_place_of_a_hello_is_refused_as_such() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_says_nothing_is_given_up_on_both_sides() {
+async fn silent_peer_times_out_on_both_sides() {
     let b = local("b", "blue", None);
     let (dialled, accepted) = pipes();
     let me = b.record();
@@ -260,14 +262,14 @@ async fn chosen(offered: u32) -> u32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_of_an_earlier_release_is_served_without_compression_and_a_later_one_with_what_both_know() {
+async fn compression_is_limited_to_common_methods() {
     assert_eq!(chosen(0).await, 0);
     assert_eq!(chosen(COMPRESSION).await, COMPRESSION);
     assert_eq!(chosen(COMPRESSION | 4).await, COMPRESSION);
 }
 
 #[tokio::test(start_paused = true)]
-async fn gossip_passes_compressed_in_both_directions_and_is_counted_as_it_is_on_the_wire() {
+async fn gossip_is_compressed_both_ways_and_counted_in_wire_bytes() {
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
     let (opened, accepted) = shake(&a, &b).await;
     let mut opened = opened.unwrap();
@@ -290,7 +292,7 @@ fn speaking(name: &str, oldest: u32, newest: u32) -> Local {
 }
 
 #[tokio::test(start_paused = true)]
-async fn releases_that_follow_one_another_understand_each_other_in_both_directions() {
+async fn overlapping_protocol_ranges_connect_in_both_directions() {
     let (before, after) = (speaking("a", 1, 1), speaking("b", 1, 2));
     for (opener, accepter) in [(&before, &after), (&after, &before), (&after, &speaking("c", 2, 3))] {
         let (opened, accepted) = shake(opener, accepter).await;
@@ -299,16 +301,20 @@ async fn releases_that_follow_one_another_understand_each_other_in_both_directio
 }
 
 #[tokio::test(start_paused = true)]
-async fn releases_too_far_apart_say_what_each_of_them_speaks() {
+async fn disjoint_protocol_ranges_are_reported() {
     let (opened, accepted) = shake(&speaking("a", 2, 3), &speaking("b", 1, 1)).await;
     assert!(
-        opened.err().unwrap().to_string().contains("this peer speaks cluster protocol 1, the node 2 to 3")
+        opened
+            .err()
+            .unwrap()
+            .to_string()
+            .contains("this peer supports cluster protocol 1, but the node supports 2 to 3")
     );
     assert_eq!(accepted.err().unwrap().reason, Reason::Version);
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_of_a_pair_opens_its_duplex_stream_and_earlier_releases_get_simplex_ones() {
+async fn stream_mode_depends_on_opener_and_release() {
     let (a, b) = (local("a", "blue", None), local("b", "blue", None));
     let earlier = Local { duplex: false, ..local("c", "blue", None) };
     for (opener, accepter, mode) in [
@@ -323,12 +329,12 @@ async fn one_of_a_pair_opens_its_duplex_stream_and_earlier_releases_get_simplex_
     assert_eq!(
         purpose(&a, &b.record(), Intent::Link, "127.0.0.1:9"),
         (Intent::Join, Mode::CallBack),
-        "somebody else was meant"
+        "the opener dialed another node's address"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stranger_may_not_send_pieces_that_would_add_up_beyond_its_limit() {
+async fn fragments_are_rejected_before_authentication() {
     let (dialled, accepted) = pipes();
     let a = local("a", "blue", Some(KEY));
     let piece = Bytes::from_static(&[0, 0, 0, 3, Kind::Request as u8, 1, 7]);
@@ -338,7 +344,7 @@ async fn a_stranger_may_not_send_pieces_that_would_add_up_beyond_its_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_of_members_may_be_longer_than_a_frame() {
+async fn member_list_may_span_several_frames() {
     let (dialled, accepted) = pipes();
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
     let others = (0..2000).map(|index| Node::from(&Record::named(&format!("{index:0>128}")))).collect();

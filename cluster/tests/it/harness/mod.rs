@@ -291,7 +291,7 @@ pub fn metric(registry: &Registry, line_start: &str) -> Option<f64> {
 pub async fn within(bound: Duration, what: &str, mut condition: impl FnMut() -> bool) -> Duration {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < bound, "not within {bound:?}: {what}");
+        assert!(start.elapsed() < bound, "timed out after {bound:?} waiting until {what}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     start.elapsed()

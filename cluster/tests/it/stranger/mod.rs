@@ -218,7 +218,7 @@ impl Stranger {
         match self.next().await {
             Some((got, payload)) if got == kind => Ok(payload),
             Some((kind::REJECT, payload)) => Err(Reject::decode(payload).unwrap()),
-            other => panic!("{other:?} in place of {kind}"),
+            other => panic!("got {other:?}, expected frame kind {kind}"),
         }
     }
 

@@ -162,7 +162,7 @@ impl Bson {
     }
 }
 
-const CUT_OFF: &str = "the server's answer is cut off";
+const CUT_OFF: &str = "the server response is truncated";
 
 struct Reader<'a>(&'a [u8]);
 
@@ -199,7 +199,7 @@ impl<'a> Reader<'a> {
 
     fn document(&mut self, depth: usize) -> Result<Document, &'static str> {
         if depth > MAX_DEPTH {
-            return Err("documents within documents without an end");
+            return Err("the documents in the server response are nested too deeply");
         }
         let length = self.length()?;
         let mut inner = Reader(self.take(length.checked_sub(4).ok_or(CUT_OFF)?)?);
@@ -245,7 +245,7 @@ impl<'a> Reader<'a> {
                     }
                     19 => drop(self.take(16)?.len()),
                     127 | 255 => {}
-                    _ => return Err("the server's answer has a value of an unknown kind"),
+                    _ => return Err("the server response contains an unknown BSON type"),
                 }
                 Bson::Other
             }
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again_and_nothing_half() {
+    fn round_trips_and_rejects_truncated_input() {
         let document = doc([
             ("a", 1.into()),
             ("b", "text".into()),

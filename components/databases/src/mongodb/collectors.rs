@@ -275,7 +275,7 @@ impl Server {
             }
             let stats = match self.connection.run(&database, question).await {
                 Err(error @ Failure::Refused { .. }) => {
-                    out.trouble(format!("the database {database} does not tell its size: {error}"));
+                    out.trouble(format!("failed to query the size of database {database}: {error}"));
                     continue;
                 }
                 stats => stats?,

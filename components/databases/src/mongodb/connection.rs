@@ -108,7 +108,9 @@ impl Connection {
         self.wire.write_all(&message).await.map_err(lost)?;
         let length = self.wire.read_u32_le().await.map_err(lost)? as usize;
         if !(25..=MAX_MESSAGE).contains(&length) {
-            return Err(Failure::Lost("this is no MongoDB server, or its answer is too long".to_owned()));
+            return Err(Failure::Lost(
+                "the peer is not a MongoDB server, or its response is too large".to_owned(),
+            ));
         }
         let mut answer = vec![0; length - 4];
         self.wire.read_exact(&mut answer).await.map_err(lost)?;
@@ -145,7 +147,7 @@ impl Connection {
         if uri.user.is_empty() {
             return Ok(());
         }
-        let text = |failure: Failure| format!("can't log in: {failure}");
+        let text = |failure: Failure| format!("authentication failed: {failure}");
         let hash = match uri.mechanism.as_deref() {
             Some("SCRAM-SHA-1") => Hash::Sha1,
             Some(_) => Hash::Sha256,
@@ -177,8 +179,9 @@ impl Connection {
             ("options", doc([("skipEmptyExchange", Bson::Bool(true))]).into()),
         ]);
         let answer = self.run(uri.auth_source(), first).await.map_err(text)?;
-        let proven =
-            begun.prove(&password, &payload(&answer)).map_err(|error| format!("can't log in: {error}"))?;
+        let proven = begun
+            .prove(&password, &payload(&answer))
+            .map_err(|error| format!("authentication failed: {error}"))?;
         let next = |payload: String| {
             let conversation = answer.get("conversationId").cloned().unwrap_or(Bson::Int(1));
             let payload = Bson::Binary(payload.into_bytes());
@@ -186,7 +189,7 @@ impl Connection {
         };
         let mut last = self.run(uri.auth_source(), next(proven.message)).await.map_err(text)?;
         if payload(&last) != proven.expected {
-            return Err("can't log in: the server does not know the password itself".to_owned());
+            return Err("authentication failed: the server signature is invalid".to_owned());
         }
         // Servers before 4.4 require a final empty message.
         while last.get("done") == Some(&Bson::Bool(false)) {

@@ -109,7 +109,7 @@ impl Exporter for MongoDb {
             Server::meet(connection).await.map_err(|error| error.to_string())
         };
         let met = tokio::time::timeout_at(deadline, meet).await;
-        let role = match met.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
+        let role = match met.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(mut server) => {
                 let role = match server.node {
                     Node::Mongod => "mongod",
@@ -117,12 +117,12 @@ impl Exporter for MongoDb {
                     Node::Arbiter => "arbiter",
                 };
                 if tokio::time::timeout_at(deadline, self.look(&mut server, &mut metrics)).await.is_err() {
-                    metrics.trouble(format!("{}: metrics are missing: no answer in time", self.uri.instance));
+                    metrics.trouble(format!("{}: some metrics are missing: timed out", self.uri.instance));
                 }
                 Some(role)
             }
             Err(error) => {
-                metrics.trouble(format!("{} can't be asked: {error}", self.uri.instance));
+                metrics.trouble(format!("failed to query {}: {error}", self.uri.instance));
                 None
             }
         };
@@ -142,10 +142,13 @@ macro_rules! collect {
         $out.add("collector_scrape_time_ms", Kind::Gauge, labels, start.elapsed().as_millis() as f64);
         match result {
             Err(error @ Failure::Lost(_)) => {
-                $out.trouble(format!("the collector {} has failed, and those after it: {error}", $name));
+                $out.trouble(format!(
+                    "collector {} failed, and the remaining collectors were skipped: {error}",
+                    $name
+                ));
                 return;
             }
-            Err(error) => $out.trouble(format!("the collector {} has failed: {error}", $name)),
+            Err(error) => $out.trouble(format!("collector {} failed: {error}", $name)),
             Ok(()) => {}
         }
     }};

@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_named_after_their_paths() {
+    fn metrics_are_named_after_their_paths() {
         let status = doc([
             ("asserts", doc([("regular", 1.into())]).into()),
             ("wiredTiger", doc([("cache", doc([("bytes read into cache", Bson::Long(7))]).into())]).into()),
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_told_apart() {
+    fn members_are_labeled_by_name_and_state() {
         let member =
             doc([("name", "a:1".into()), ("stateStr", "PRIMARY".into()), ("health", Bson::Double(1.0))]);
         assert_eq!(

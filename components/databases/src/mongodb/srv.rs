@@ -8,9 +8,9 @@ use super::uri::Uri;
 
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
 pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
-    let (name, _) = uri.hosts.first().ok_or("no name")?;
+    let (name, _) = uri.hosts.first().ok_or("mongodb_uri has no host name")?;
     let built = TokioResolver::builder_tokio().and_then(|builder| builder.build());
-    let resolver = built.map_err(|error| format!("the system's DNS configuration is unusable: {error}"))?;
+    let resolver = built.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_mongodb._tcp.{name}.");
     let found = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
     let servers = found.answers().iter().filter_map(|record| match &record.data {
@@ -21,7 +21,7 @@ pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
     uri.hosts = servers.collect();
     if let Some((other, _)) = uri.hosts.iter().find(|(server, _)| !is_near(name, server)) {
         // A spoofed DNS response could otherwise send the credentials to another domain.
-        return Err(format!("{name}: its server {other} is in another domain"));
+        return Err(format!("{name}: SRV target {other} is in a different domain"));
     }
     let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
     for record in options.iter().flat_map(|found| found.answers()) {
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_of_another_domain_do_not_count() {
+    fn rejects_servers_outside_parent_domain() {
         assert!(is_near("shop.abc.mongodb.net", "shop-00.ABC.mongodb.net"));
         assert!(is_near("example.com", "a.example.com"));
         assert!(!is_near("shop.abc.mongodb.net", "evilabc.mongodb.net"));

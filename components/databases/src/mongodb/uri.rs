@@ -6,7 +6,8 @@ use net::TlsConfig;
 use percent_encoding::percent_decode_str;
 use syntax::Secret;
 
-const WRITE: &str = "write mongodb://user:password@host:27017/, and in user and password %40 for @, %3A for :, %2F for /, %25 for %";
+const WRITE: &str = "use mongodb://user:password@host:27017/, and escape the user and password: %40 for @, %3A for :, %2F \
+     for /, %25 for %";
 
 /// A connection string.
 #[derive(Clone, Debug)]
@@ -41,7 +42,7 @@ impl Uri {
         let text = text.trim();
         let in_dns = text.strip_prefix("mongodb+srv://");
         let rest = in_dns.or_else(|| text.strip_prefix("mongodb://"));
-        let rest = rest.ok_or_else(|| format!("mongodb_uri is none; {WRITE}"))?;
+        let rest = rest.ok_or_else(|| format!("mongodb_uri is invalid; {WRITE}"))?;
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (place, database) = place.split_once('/').unwrap_or((place, ""));
         let (who, hosts) = place.rsplit_once('@').unwrap_or(("", place));
@@ -56,7 +57,7 @@ impl Uri {
         let servers = hosts.split(',').map(host).collect::<Option<Vec<_>>>();
         Ok(Self {
             hosts: servers
-                .ok_or_else(|| format!("mongodb_uri has no host, or a port that is none; {WRITE}"))?,
+                .ok_or_else(|| format!("mongodb_uri has a missing host or an invalid port; {WRITE}"))?,
             user: decoded(user),
             password: decoded(password).as_str().into(),
             is_in_dns: in_dns.is_some(),
@@ -115,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_string_is_read() {
+    fn parses_connection_string() {
         let uri =
             Uri::parse("mongodb://m%40e:p%3Aw@a,[::1]:1/shop?authSource=admin&tls=true&tlsInsecure=true")
                 .unwrap();

@@ -152,7 +152,9 @@ impl Arguments {
         let found =
             if given.is_empty() { std::env::var(VARIABLE).unwrap_or_default() } else { given.to_owned() };
         if found.is_empty() {
-            return Err(BuildError::new(format!("set data_source_name or the variable {VARIABLE}")));
+            return Err(BuildError::new(format!(
+                "set data_source_name or the {VARIABLE} environment variable"
+            )));
         }
         Ok(found)
     }

@@ -47,7 +47,7 @@ impl Exporter for Mysql {
 
     fn trouble(&self) -> Option<String> {
         (!self.unknown.is_empty())
-            .then(|| format!("no collectors: {}; the others work", self.unknown.join(", ")))
+            .then(|| format!("ignoring unknown collectors: {}", self.unknown.join(", ")))
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -57,21 +57,21 @@ impl Exporter for Mysql {
         if let (Err(_), Some(version)) = (&look, version) {
             self.had_no_time(version, out);
         }
-        if let Err(error) = look.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
-            let what = if is_up { "does not tell everything" } else { "can't be asked" };
+        if let Err(error) = look.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            let what = if is_up { "returned incomplete results" } else { "cannot be queried" };
             out.trouble(format!("{} {what}: {error}", self.source.instance()));
         }
         // A server that accepted the connection counts as up, even if a later query times out.
-        out.gauge("mysql_up", "Whether the server has answered.").one(f64::from(u8::from(is_up)));
+        out.gauge("mysql_up", "Whether the MySQL server is up.").one(f64::from(u8::from(is_up)));
         build_info("mysqld_exporter", out);
         Ok(())
     }
 }
 
 /// The name and help text of the per-collector status metrics.
-const SECONDS: (&str, &str) = ("mysql_exporter_collector_duration_seconds", "How long a collector took.");
-const SUCCESS: (&str, &str) =
-    ("mysql_exporter_collector_success", "Whether a collector has found what it looked for.");
+const SECONDS: (&str, &str) =
+    ("mysql_exporter_collector_duration_seconds", "Duration of a collector run in seconds.");
+const SUCCESS: (&str, &str) = ("mysql_exporter_collector_success", "Whether a collector succeeded.");
 
 impl Mysql {
     async fn connect(&self) -> Result<Conn, String> {
@@ -111,7 +111,7 @@ impl Mysql {
             let result = self.run(collector, &server, &mut connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(before);
-                out.trouble(format!("the collector {} has failed: {error}", collector.name));
+                out.trouble(format!("collector {} failed: {error}", collector.name));
             }
             let label = format!("collect.{}", collector.name);
             ran(&label, start, out);

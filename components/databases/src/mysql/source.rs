@@ -64,7 +64,7 @@ enum Tls {
 impl Source {
     /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong = |what: &str| Err(format!("data_source_name {what}: write user:password@tcp(host:3306)/"));
+        let wrong = |what: &str| Err(format!("data_source_name {what}; use user:password@tcp(host:3306)/"));
         let (text, parameters) = match text.rsplit_once('/') {
             Some((start, end)) => (start, end),
             None => return wrong("has no slash before the database"),
@@ -75,7 +75,7 @@ impl Source {
         let (network, address) = match place.split_once('(') {
             Some((network, address)) => match address.strip_suffix(')') {
                 Some(address) => (network, address),
-                None => return wrong("has an address without its closing bracket"),
+                None => return wrong("has an address without a closing parenthesis"),
             },
             None => (place, ""),
         };
@@ -113,7 +113,7 @@ impl Source {
                     "false" | "FALSE" | "0" => Tls::None,
                     _ => {
                         return Err(
-                            "data_source_name: tls is true, false, skip-verify or preferred".to_owned()
+                            "data_source_name: tls must be true, false, skip-verify or preferred".to_owned()
                         );
                     }
                 }
@@ -123,7 +123,7 @@ impl Source {
             name if name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_') => {
                 self.setup.push(format!("SET {name}={value}"));
             }
-            _ => return Err(format!("data_source_name: {name:?} is no variable")),
+            _ => return Err(format!("data_source_name: {name:?} is not a valid variable name")),
         }
         Ok(())
     }

@@ -186,7 +186,7 @@ pub fn response_times(_: &Arguments, rows: &Rows, out: &mut Families) {
         }
     }
     let points = Points::Many { parts, sum, count };
-    let help = "How long statements took.";
+    let help = "Distribution of statement response times in seconds.";
     let family = out.family("mysql_info_schema_query_response_time_seconds", help, Kind::Histogram);
     family.metrics.push(Metric { labels: Vec::new(), timestamp: None, points });
 }
@@ -434,7 +434,7 @@ pub fn statements(_: &Arguments, rows: &Rows, out: &mut Families) {
             count: row.number("COUNT_STAR").unwrap_or_default(),
         };
         let labels = labels.iter().map(|(name, text)| ((*name).into(), (*text).to_owned())).collect();
-        let help = "How long most executions of a statement took.";
+        let help = "Latency quantiles of a statement in seconds.";
         let family = out.more("mysql_perf_schema_events_statements_latency", help, Kind::Summary);
         family.metrics.push(Metric { labels, timestamp: None, points });
     }
@@ -518,7 +518,7 @@ pub fn locks(_: &Arguments, rows: &Rows, out: &mut Families) {
 }
 
 pub fn group_members(_: &Arguments, rows: &Rows, out: &mut Families) {
-    let help = "A member of the replication group; the value is 1.";
+    let help = "Information about a replication group member. The value is always 1.";
     let family = out.gauge("mysql_perf_schema_replication_group_member_info", help);
     for row in rows.iter() {
         let labels = row.cells().map(|(name, text)| (name.to_lowercase().into(), text.to_owned())).collect();
@@ -559,7 +559,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_and_times_are_numbers_too() {
+    fn parses_keywords_and_timestamps_as_numbers() {
         let read = ["ON", "Disabled", "12.5", "2024-03-01 12:00:00", "Mar  1 12:00:00 2024 GMT", "InnoDB"]
             .map(value);
         assert_eq!(

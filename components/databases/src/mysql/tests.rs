@@ -14,7 +14,7 @@ fn exporter(arguments: &str) -> Result<Mysql, String> {
 }
 
 #[test]
-fn the_instance_is_named_without_the_login() {
+fn instance_label_omits_credentials() {
     for (source, instance) in [
         ("root:pa@ss/w@tcp(db:3307)/shop?tls=true", "tcp(db:3307)/shop"),
         ("root@(db)/", "tcp(db:3306)/"),
@@ -27,7 +27,7 @@ fn the_instance_is_named_without_the_login() {
 }
 
 #[test]
-fn what_is_no_source_is_refused_without_its_password() {
+fn invalid_source_error_does_not_leak_password() {
     for source in
         ["root:hunter2@tcp(db:3306)", "root:hunter2@udp(db)/", "root:hunter2@tcp(db/", "root:hunter2@/?tls=x"]
     {
@@ -37,7 +37,7 @@ fn what_is_no_source_is_refused_without_its_password() {
 }
 
 #[test]
-fn collectors_are_chosen_as_in_alloy() {
+fn selects_collectors_like_alloy() {
     let names = |more: &str| {
         let exporter = exporter(&format!("data_source_name = \"root@/\"\n{more}")).unwrap();
         exporter.collectors.iter().map(|collector| collector.name).collect::<Vec<_>>()
@@ -49,5 +49,5 @@ fn collectors_are_chosen_as_in_alloy() {
     );
     let trouble =
         exporter("data_source_name = \"root@/\"\nenable_collectors = [\"perf\"]").unwrap().trouble();
-    assert_eq!(trouble.as_deref(), Some("no collectors: perf; the others work"));
+    assert_eq!(trouble.as_deref(), Some("ignoring unknown collectors: perf"));
 }

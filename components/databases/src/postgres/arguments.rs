@@ -78,7 +78,10 @@ impl Arguments {
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|collector| collector.name == **name);
         if let Some(name) = self.enabled_collectors.iter().find(is_unknown) {
             let names: Vec<&str> = COLLECTORS.iter().map(|collector| collector.name).collect();
-            return Err(format!("enabled_collectors: {name:?} is none; there are {}", names.join(", ")));
+            return Err(format!(
+                "enabled_collectors: unknown collector {name:?}; available are {}",
+                names.join(", ")
+            ));
         }
         self.data_source_names.iter().try_for_each(|source| Source::parse(source.expose()).map(drop))
     }
@@ -90,7 +93,7 @@ impl Arguments {
         }
         match std::env::var(VARIABLE) {
             Ok(sources) => sources.split(',').map(Source::parse).collect(),
-            Err(_) => Err(format!("set data_source_names or the variable {VARIABLE}")),
+            Err(_) => Err(format!("set data_source_names or the {VARIABLE} environment variable")),
         }
     }
 

@@ -414,7 +414,7 @@ fn slots(rows: &Rows, out: &mut Families) {
     TABLE.show("pg_replication_slot", rows, out);
     for row in rows.iter().filter(|row| !row.at(6).is_empty()) {
         let labels = [("slot_name", row.at(0)), ("slot_type", row.at(1)), ("wal_status", row.at(6))];
-        let help = "Whether the files that a slot needs are there.";
+        let help = "Availability of the WAL files that a replication slot requires.";
         out.more("pg_replication_slot_wal_status", help, Kind::Gauge).add(&labels, 1.0);
     }
 }
@@ -438,7 +438,7 @@ fn vacuums(rows: &Rows, out: &mut Families) {
         "num_dead_tuples",
     ];
     let mut add = |name: &str, labels: &[(&'static str, &str)], value: f64| {
-        let help = format!("{} of a vacuum that runs.", name.replace('_', " "));
+        let help = format!("{} of a running vacuum.", name.replace('_', " "));
         out.more(format!("pg_stat_progress_vacuum_{name}"), help, Kind::Gauge).add(labels, value);
     };
     for row in rows.iter() {
@@ -458,7 +458,7 @@ fn idle(rows: &Rows, out: &mut Families) {
         let labels =
             ["state", "application_name"].map(|name| (name.into(), row.get(name).to_owned())).to_vec();
         let family =
-            out.more("pg_process_idle_seconds", "How long sessions have been idle.", Kind::Histogram);
+            out.more("pg_process_idle_seconds", "Idle time of sessions in seconds.", Kind::Histogram);
         family.metrics.push(Metric { labels, timestamp: None, points });
     }
 }
@@ -501,7 +501,7 @@ fn statements(rows: &Rows, out: &mut Families) {
     for row in rows.iter().filter(|row| !row.at(8).is_empty()) {
         if seen.insert(row.at(2)) {
             let labels = [("queryid", row.at(2)), ("query", row.at(8))];
-            let help = "The text of a statement; the value is 1.";
+            let help = "Text of a statement. The value is always 1.";
             out.more("pg_stat_statements_query_id", help, Kind::Counter).add(&labels, 1.0);
         }
     }

@@ -46,7 +46,7 @@ impl Connection {
         let wire = wire(source, dialer, deadline).await?;
         let (client, connection) = tokio::time::timeout_at(deadline, config(source).connect_raw(wire, NoTls))
             .await
-            .map_err(|_| format!("{}: no session within {limit:?}", source.place()))?
+            .map_err(|_| format!("{}: failed to open a session within {limit:?}", source.place()))?
             .map_err(|error| told(&error))?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the pending query.
@@ -66,7 +66,7 @@ impl Connection {
             Ok(answer) => answer.map_err(|error| told(&error))?,
             Err(_) => {
                 self.cancel();
-                let late = |_| "no answer in time: look for locks, or raise scrape_timeout".to_owned();
+                let late = |_| "the query timed out; check for locks, or increase scrape_timeout".to_owned();
                 answer.await.map_err(late)?
             }
         };
@@ -142,13 +142,16 @@ async fn wire(source: &Source, dialer: &Dialer, deadline: Instant) -> Result<Wir
         wire.write_all(&TLS_REQUEST).await?;
         wire.read_u8().await
     };
-    let asked = tokio::time::timeout_at(deadline, asked).await.map_err(|_| "no answer in time".to_owned())?;
+    let asked = tokio::time::timeout_at(deadline, asked).await.map_err(|_| "timed out".to_owned())?;
     match asked.map_err(|error| error.to_string())? {
         b'S' => {
             let secured = dialer.secure(wire, host, &[], deadline).await;
             secured.map(|(wire, _)| wire).map_err(|error| error.to_string())
         }
         _ if mode == SslMode::Offered => Ok(wire),
-        _ => Err(format!("{host}:{port} speaks no TLS: add sslmode=disable to the source if that is meant")),
+        _ => Err(format!(
+            "{host}:{port} does not support TLS; add sslmode=disable to the data source to connect \
+             without it"
+        )),
     }
 }

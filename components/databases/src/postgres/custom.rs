@@ -74,12 +74,13 @@ impl Queries {
         });
         let failed = f64::from(u8::from(parsed.is_err()));
         let name = self.path.display().to_string();
-        let help = "Whether the file with queries can't be used.";
+        let help = "Whether the custom queries file failed to load.";
         let family = out.more("pg_exporter_user_queries_load_error", help, Kind::Gauge);
         if family.metrics.is_empty() {
             family.add(&[("filename", &name)], failed);
         }
-        let told = |error: &String| out.trouble(format!("the queries in {name} can't be used: {error}"));
+        let told =
+            |error: &String| out.trouble(format!("failed to load custom queries from {name}: {error}"));
         parsed.inspect_err(told).ok().map(Loaded)
     }
 
@@ -99,7 +100,7 @@ impl Queries {
                 Ok(families) => merge(families, &server, out),
                 Err(error) => {
                     is_whole = false;
-                    out.trouble(format!("{server}: the query {name} has failed: {error}"));
+                    out.trouble(format!("{server}: query {name} failed: {error}"));
                 }
             }
         }
@@ -201,8 +202,8 @@ pub fn only_once(out: &mut Families) {
     }
     if !repeated.is_empty() {
         out.trouble(format!(
-            "{}: several databases give the same series, and the first is shown: add master: true to the query, or \
-             current_database() as a label",
+            "{}: several databases returned the same series, and only the first is exposed; add master: \
+             true to the query, or add current_database() as a label",
             repeated.join(", ")
         ));
     }
@@ -215,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_what_the_file_says() {
+    fn maps_columns_according_to_usage() {
         let query: Query = serde_saphyr::from_str(
             "query: SELECT\nmetrics:\n- state: {usage: LABEL}\n- n: {usage: COUNTER, description: How many}\n- t: {usage: HISTOGRAM}\n\
              - d: {usage: DURATION}\n",

@@ -92,11 +92,11 @@ impl Exporter for Postgres {
                 Turn { is_first: at == 0, is_of_new_server: !reached.contains(&place), until: until.into() };
             let mut is_up = false;
             let look = tokio::time::timeout_at(turn.until, self.look(connector, turn, &mut is_up, out)).await;
-            match look.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
+            match look.unwrap_or_else(|_| Err("timed out".to_owned())) {
                 Ok(is_whole) => has_failed |= !is_whole,
                 Err(error) => {
                     has_failed = true;
-                    let what = if is_up { "does not tell everything" } else { "can't be asked" };
+                    let what = if is_up { "returned incomplete results" } else { "cannot be queried" };
                     out.trouble(format!("{place} {what}: {error}"));
                 }
             }
@@ -107,17 +107,17 @@ impl Exporter for Postgres {
             custom::only_once(out);
         }
         let number = |is_true: bool| f64::from(u8::from(is_true));
-        out.gauge("pg_up", "Whether a server has answered.").one(number(!reached.is_empty()));
-        let help = "Whether something could not be asked.";
+        out.gauge("pg_up", "Whether at least one PostgreSQL server is up.").one(number(!reached.is_empty()));
+        let help = "Whether the last scrape had an error.";
         out.gauge("pg_exporter_last_scrape_error", help).one(number(has_failed));
-        let help = "How long the last scrape took.";
+        let help = "Duration of the last scrape in seconds.";
         out.gauge("pg_exporter_last_scrape_duration_seconds", help).one(start.elapsed().as_secs_f64());
         let count = {
             let mut scrapes = self.scrapes.lock();
             *scrapes += 1.0;
             *scrapes
         };
-        out.counter("pg_exporter_scrapes_total", "Scrapes so far.").one(count);
+        out.counter("pg_exporter_scrapes_total", "Total number of scrapes.").one(count);
         build_info("postgres_exporter", out);
         Ok(())
     }
@@ -157,7 +157,7 @@ impl Postgres {
                 is_whole &= match Connection::open(&source, dialer, turn.until).await {
                     Ok(mut connection) => custom.show(&queries, &source, false, &mut connection, out).await,
                     Err(error) => {
-                        out.trouble(format!("the database {database}: {error}"));
+                        out.trouble(format!("database {database}: {error}"));
                         false
                     }
                 };
@@ -189,15 +189,15 @@ impl Postgres {
             let result = collector.run(&self.arguments, connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(before);
-                out.trouble(format!("the collector {} has failed: {error}", collector.name));
+                out.trouble(format!("collector {} failed: {error}", collector.name));
             }
             runs.push((collector.name, start.elapsed().as_secs_f64(), result.is_ok()));
         }
         for (collector, seconds, success) in runs {
             let labels = [("collector", collector)];
-            let help = "How long a collector took.";
+            let help = "Duration of a collector run in seconds.";
             out.more("pg_scrape_collector_duration_seconds", help, Kind::Gauge).add(&labels, seconds);
-            let help = "Whether a collector has found what it looked for.";
+            let help = "Whether a collector succeeded.";
             let success = f64::from(u8::from(success));
             out.more("pg_scrape_collector_success", help, Kind::Gauge).add(&labels, success);
         }

@@ -89,7 +89,7 @@ pub async fn show(
             Ok(rows) => table.show(prefix, &rows, &mut all),
             Err(error) => {
                 is_whole = false;
-                out.trouble(format!("{server}: {prefix} is missing: {error}"));
+                out.trouble(format!("{server}: failed to query {prefix}: {error}"));
             }
         }
     }
@@ -99,7 +99,7 @@ pub async fn show(
             Ok(rows) => settings(&rows, &mut all),
             Err(error) => {
                 is_whole = false;
-                out.trouble(format!("{server}: settings are missing: {error}"));
+                out.trouble(format!("{server}: failed to query settings: {error}"));
             }
         }
     }
@@ -107,7 +107,7 @@ pub async fn show(
         let number = connection.version;
         let short = format!("{}.{}.0", number / 10_000, number % 10_000);
         let labels = [("version", version.first().unwrap_or_default()), ("short_version", &short)];
-        all.untyped("pg_static", "Which PostgreSQL it is; the value is 1.").add(&labels, 1.0);
+        all.untyped("pg_static", "PostgreSQL version information. The value is always 1.").add(&labels, 1.0);
     }
     merge(all, server, out);
     is_whole
@@ -137,7 +137,7 @@ fn settings(rows: &Rows, out: &mut Families) {
         let name = format!("pg_settings_{}{unit}", row.at(0).replace(['.', '-'], "_"));
         // -1 means that there is no limit or that another setting applies, so it is not scaled.
         let value = if value == -1.0 { value } else { value * factor };
-        out.gauge(name, format!("The setting {}.", row.at(0))).one(value);
+        out.gauge(name, format!("Value of the server setting {}.", row.at(0))).one(value);
     }
 }
 
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_are_seconds_and_bytes() {
+    fn converts_units_to_seconds_and_bytes() {
         assert_eq!(
             ["", "ms", "8kB", "16MB", "min"].map(unit),
             [

@@ -18,7 +18,8 @@ pub enum SslMode {
     Always,
 }
 
-const WRITE: &str = "write postgresql://user:password@host:5432/database, and in user and password %40 for @, %3A for :, %2F for /, %25 for %";
+const WRITE: &str = "use postgresql://user:password@host:5432/database, and escape the user and password: %40 for @, %3A \
+     for :, %2F for /, %25 for %";
 
 impl Source {
     /// Parses a connection string. Errors do not quote it, because it contains a password.
@@ -27,10 +28,13 @@ impl Source {
         let source = if text.starts_with("postgres://") || text.starts_with("postgresql://") {
             Self(of_url(text)?)
         } else {
-            Self(of_pairs(text).ok_or_else(|| format!("data_source_names: this is no source: {WRITE}"))?)
+            Self(
+                of_pairs(text)
+                    .ok_or_else(|| format!("data_source_names: invalid connection string; {WRITE}"))?,
+            )
         };
         if source.get("port").is_some_and(|port| port.parse::<u16>().is_err()) {
-            return Err("data_source_names: the port is no number".to_owned());
+            return Err("data_source_names: the port is not a valid number".to_owned());
         }
         source.ssl_mode()?;
         Ok(source)
@@ -96,10 +100,8 @@ impl Source {
             "disable" => Ok(SslMode::Never),
             "allow" | "prefer" => Ok(SslMode::Offered),
             "require" | "verify-ca" | "verify-full" => Ok(SslMode::Always),
-            _ => {
-                Err("data_source_names: sslmode is disable, prefer, require, verify-ca or verify-full"
-                    .to_owned())
-            }
+            _ => Err("data_source_names: sslmode must be disable, prefer, require, verify-ca or verify-full"
+                .to_owned()),
         }
     }
 
@@ -147,7 +149,7 @@ impl Source {
 }
 
 fn of_url(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let url = Url::parse(text).map_err(|error| format!("data_source_names: {error}: {WRITE}"))?;
+    let url = Url::parse(text).map_err(|error| format!("data_source_names: {error}; {WRITE}"))?;
     let decoded = |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
     let port = url.port().map(|port| port.to_string());

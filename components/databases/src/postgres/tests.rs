@@ -7,7 +7,7 @@ fn source(text: &str) -> Source {
 }
 
 #[test]
-fn sources_are_read_in_both_spellings() {
+fn parses_url_and_key_value_formats() {
     let url = source("postgresql://me:p%40ss@db:5433/shop?sslmode=disable&search_path=a");
     let pairs =
         source(r"host=db port=5433 user=me password='p@ss' dbname=shop sslmode=disable search_path=a");
@@ -20,7 +20,7 @@ fn sources_are_read_in_both_spellings() {
 }
 
 #[test]
-fn what_is_no_source_is_refused_without_its_password() {
+fn invalid_source_error_does_not_leak_password() {
     for text in [
         "hunter2",
         "postgres://a:hunter2@h:x/",

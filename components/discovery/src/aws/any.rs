@@ -35,10 +35,11 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if !ROLES.contains(&&*self.role) {
-            return Err(format!("role {:?} is none of {}", self.role, ROLES.join(", ")));
+            return Err(format!("role {:?} must be one of {}", self.role, ROLES.join(", ")));
         }
         if !self.filter.is_empty() && !["ec2", "rds"].contains(&&*self.role) {
-            return Err("filter is for the roles ec2 and rds only: use discovery.relabel".to_owned());
+            return Err("filter is supported only for the ec2 and rds roles; use discovery.relabel instead"
+                .to_owned());
         }
         self.account.check()
     }

@@ -44,7 +44,7 @@ pub struct Filter {
 
 impl Filter {
     fn validate(&self) -> Result<(), String> {
-        if self.values.is_empty() { Err("values must have one at least".to_owned()) } else { Ok(()) }
+        if self.values.is_empty() { Err("values must not be empty".to_owned()) } else { Ok(()) }
     }
 }
 
@@ -83,7 +83,7 @@ impl Polled for Ec2 {
             // Instance discovery still works if the permission to list zones is missing.
             match self.zones().await {
                 Ok(zones) => self.zones = Some(zones),
-                Err(error) => tracing::debug!(error, "the IDs of availability zones are not known"),
+                Err(error) => tracing::debug!(error, "failed to list availability zone IDs"),
             }
         }
         let (mut targets, mut token) = (Vec::new(), String::new());
@@ -92,7 +92,8 @@ impl Polled for Ec2 {
             let answer = self.service.xml(("DescribeInstances", VERSION), &question).await?;
             let document = xml::read(&answer)?;
             let root = document.root_element();
-            let reservations = xml::child(root, "reservationSet").ok_or("the answer has no instances")?;
+            let reservations =
+                xml::child(root, "reservationSet").ok_or("the response has no list of instances")?;
             for reservation in xml::all(reservations, "item") {
                 let instances = xml::child(reservation, "instancesSet").into_iter();
                 let instances = instances.flat_map(|instances| xml::all(instances, "item"));
@@ -215,7 +216,7 @@ mod tests {
     use crate::tried::{arguments, shown};
 
     #[tokio::test]
-    async fn instances_of_all_pages_are_found() {
+    async fn discovers_instances_across_pages() {
         let server = Server::start(|request| {
             let question = String::from_utf8_lossy(request.body()).into_owned();
             let instance = |id: &str, more: &str| {

@@ -47,7 +47,7 @@ async fn ask(
     let action = format!("AmazonEC2ContainerServiceV20141113.{action}");
     let action = [(HeaderName::from_static("x-amz-target"), &*action)];
     let answer = ecs.ask("application/x-amz-json-1.1", &action, question.to_string()).await?;
-    serde_json::from_slice(&answer).map_err(|error| format!("the answer is no JSON: {error}"))
+    serde_json::from_slice(&answer).map_err(|error| format!("the response is not valid JSON: {error}"))
 }
 
 /// Lists the ARNs of all resources of one kind.

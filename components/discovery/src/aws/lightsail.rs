@@ -100,7 +100,7 @@ mod tests {
     use crate::tried::{arguments, shown};
 
     #[tokio::test]
-    async fn instances_of_all_pages_are_found() {
+    async fn discovers_instances_across_pages() {
         let server = Server::start(|request| match &request.body()[..] {
             b"{}" => answer(200, json!({"instances": [{"name": "off"}], "nextPageToken": "t"}).to_string()),
             _ => answer(200, json!({"instances": [{"name": "web", "privateIpAddress": "10.0.0.1", "state": {"name": "running"}, "tags": [{"key": "a-b", "value": "c"}, {"key": "d"}]}]}).to_string()),

@@ -58,7 +58,7 @@ pub struct Account {
 impl Account {
     fn check(&self) -> Result<(), String> {
         if self.access_key.is_empty() != self.secret_key.is_empty() {
-            return Err("access_key and secret_key must be given together".to_owned());
+            return Err("access_key and secret_key must be set together".to_owned());
         }
         check_interval(self.refresh_interval)
     }
@@ -117,7 +117,7 @@ impl Service {
         question: String,
     ) -> Result<Bytes, String> {
         self.region().await?;
-        let (_, api) = self.found.as_ref().ok_or("no region")?;
+        let (_, api) = self.found.as_ref().ok_or("the region is not resolved")?;
         let mut request = Request::post(api.url.parsed().as_str()).header(CONTENT_TYPE, kind);
         for (name, value) in headers {
             request = request.header(name, *value);
@@ -152,7 +152,7 @@ impl Service {
                 let page = xml::read(&page)?;
                 let root = page.root_element();
                 if root.tag_name().name() != format!("{}Response", action.0) {
-                    return Err(format!("the answer is none to {}", action.0));
+                    return Err(format!("unexpected response to {}", action.0));
                 }
                 // EC2 returns the pagination token in a different element than the other services.
                 [xml::at(root, "nextToken"), xml::at(root, &format!("{}Result/{token}", action.0))].concat()
@@ -168,7 +168,7 @@ impl Service {
     /// Fetches all pages of the JSON resource at `path`.
     async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
         self.region().await?;
-        let (_, api) = self.found.as_ref().ok_or("no region")?;
+        let (_, api) = self.found.as_ref().ok_or("the region is not resolved")?;
         let pages = api.pages(api.below(path, ""), patience(self.account.refresh_interval), |_, _, page| {
             let next = at(page, "/nextToken");
             (!next.is_empty()).then(|| api.below(path, &query([("nextToken", next)])))

@@ -37,7 +37,7 @@ async fn found(role: &str, more: &str, answers: fn(&str, &str) -> String) -> Vec
 }
 
 #[tokio::test]
-async fn tasks_have_their_own_address_or_that_of_their_machine() {
+async fn ecs_tasks_use_own_or_host_address() {
     let found = found("ecs", "", |action, asked| {
         let question: Value = serde_json::from_str(asked).unwrap_or_default();
         let details = json!([{"name": "privateIPv4Address", "value": "10.0.0.1"}, {"name": "networkInterfaceId", "value": "eni-1"}]);
@@ -57,7 +57,7 @@ async fn tasks_have_their_own_address_or_that_of_their_machine() {
                 <privateIpAddress>10.0.0.2</privateIpAddress></item></instancesSet></item></reservationSet>".into(),
             "DescribeNetworkInterfaces" => "<networkInterfaceSet><item><networkInterfaceId>eni-1</networkInterfaceId>\
                 <association><publicIp>192.0.2.1</publicIp></association></item></networkInterfaceSet>".into(),
-            _ => "not expected".into(),
+            _ => "unexpected request".into(),
         }
     });
     assert_eq!(
@@ -72,7 +72,7 @@ async fn tasks_have_their_own_address_or_that_of_their_machine() {
 }
 
 #[tokio::test]
-async fn brokers_and_controllers_are_found() {
+async fn discovers_msk_brokers_and_controllers() {
     let found = found("msk", "port = 11001", |path, asked| {
         let cluster = |kind| json!({"clusterArn": "arn:c/1", "clusterType": kind});
         match (path, asked) {
@@ -95,7 +95,7 @@ async fn brokers_and_controllers_are_found() {
 }
 
 #[tokio::test]
-async fn instances_of_databases_have_the_labels_of_their_cluster() {
+async fn rds_instances_have_cluster_labels() {
     let found = found("rds", "filter {\nname = \"engine\"\nvalues = [\"e\"]\n}", |action, asked| {
         let result = match action {
             "DescribeDBClusters" if !asked.contains("Marker=m") => "<Marker>m</Marker>",
@@ -124,7 +124,7 @@ async fn instances_of_databases_have_the_labels_of_their_cluster() {
 }
 
 #[tokio::test]
-async fn caches_that_are_wanted_are_found_at_their_own_port() {
+async fn discovers_selected_caches_at_their_endpoint_port() {
     let found = found("elasticache", "clusters = [\"s\", \"arn:replicationgroup:g\"]", |action, _| {
         let place = "<Endpoint><Address>cache</Address><Port>6379</Port></Endpoint>";
         let nodes = format!("<CacheNodes><CacheNode>{place}</CacheNode></CacheNodes>");

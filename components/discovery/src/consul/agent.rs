@@ -66,7 +66,7 @@ impl Polled for ConsulAgent {
     async fn find(&mut self) -> Answered {
         let get = async |name| self.api.get(&["v1", "agent", name], "", patience(self.interval())).await;
         let (own, services, checks) = (get("self").await?, get("services").await?, get("checks").await?);
-        let services = services.as_object().ok_or("the answer is no list of services")?;
+        let services = services.as_object().ok_or("the response is not a list of services")?;
         let checks: Vec<&Value> = checks.as_object().into_iter().flat_map(|checks| checks.values()).collect();
         let Arguments { services: names, tags, .. } = &self.arguments;
         let wanted = services
@@ -111,7 +111,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn the_services_of_the_agent_are_found() {
+    async fn discovers_agent_services() {
         let server = served(|path| match path {
             "/v1/agent/self" => json!({"Config": {"Datacenter": "d", "NodeName": "n"}, "Member": {"Addr": "10.0.0.1"}, "Meta": {"m": "1"}}),
             "/v1/agent/services" => json!({

@@ -83,10 +83,10 @@ impl Common {
         // `convert` emits the same credentials both as `username` and as `basic_auth`.
         let is_repeated = client.basic_auth.as_ref().is_some_and(|basic| basic.username == self.username);
         if !self.username.is_empty() && client.authenticates() && !is_repeated {
-            return Err("username and another way to authenticate can't both be configured".to_owned());
+            return Err("username cannot be combined with another authentication method".to_owned());
         }
         if !matches!(&*self.scheme, "http" | "https") {
-            return Err(format!("scheme {:?} is neither http nor https", self.scheme));
+            return Err(format!("scheme {:?} must be http or https", self.scheme));
         }
         check_interval(self.refresh_interval)
     }
@@ -161,7 +161,7 @@ impl Polled for Consul {
             services.clone()
         } else {
             let catalog = self.get(&["v1", "catalog", "services"], &[]).await?;
-            let catalog = catalog.as_object().ok_or("the answer is no list of services")?;
+            let catalog = catalog.as_object().ok_or("the response is not a list of services")?;
             let all = catalog.iter().map(|(name, tags)| (name, texts(tags, "")));
             all.filter(|(name, own)| is_wanted(services, tags, name, own))
                 .map(|(name, _)| name.clone())
@@ -234,7 +234,7 @@ mod tests {
     use crate::tried::{arguments, served, shown};
 
     #[tokio::test]
-    async fn the_instances_of_wanted_services_are_found() {
+    async fn discovers_instances_of_selected_services() {
         let server = served(|path| match path {
             "/v1/catalog/services?dc=d&node-meta=rack%3A1&stale=true" => json!({"web": ["a", "b"], "db": ["a"], "consul": []}),
             "/v1/health/service/web?dc=d&node-meta=rack%3A1&tag=a&tag=b&stale=true" => json!([{

@@ -97,7 +97,7 @@ pub(super) async fn targets(
     kind: Kind,
     port: u16,
 ) -> Result<Vec<Target>, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("could not resolve {name:?}: {error}");
+    let failed = |error: &dyn std::fmt::Display| format!("failed to resolve {name:?}: {error}");
     // Strict parsing rejects underscores inside a label, as in Docker's `tasks.stack_service`.
     let parsed = Name::from_str_relaxed(name).map_err(|error| failed(&error))?;
     let mut failure = None;

@@ -113,7 +113,7 @@ impl Discovery for Dns {
         let mut failures = Vec::new();
         let empty = names.iter().zip(&answers).find(|(_, answer)| answer.as_ref().is_ok_and(Vec::is_empty));
         let remark = empty.map_or_else(String::new, |(name, _)| {
-            format!("DNS knows no {} records of {name:?}", self.arguments.record_type)
+            format!("no {} records found for {name:?}", self.arguments.record_type)
         });
         for (name, answer) in names.iter().zip(answers) {
             metrics.lookups.inc();

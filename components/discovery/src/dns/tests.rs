@@ -75,7 +75,7 @@ fn shown(refreshed: &Refreshed) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn srv_records_bring_their_ports() {
+async fn srv_records_provide_ports() {
     let (mut dns, zone, metrics, _) = dns(r#"names = ["_http._tcp.example.org"]"#).await;
     let records = vec![
         RData::SRV(SRV::new(0, 0, 9101, name("b.example.org."))),
@@ -92,7 +92,7 @@ async fn srv_records_bring_their_ports() {
 }
 
 #[tokio::test]
-async fn addresses_get_the_configured_port_whatever_the_way_to_them() {
+async fn a_records_use_configured_port_and_skip_cnames() {
     let (mut dns, zone, metrics, _) = dns("names = [\"h.example\"]\ntype = \"a\"\nport = 80").await;
     let records = vec![
         RData::CNAME(CNAME(name("x.example."))),
@@ -104,11 +104,11 @@ async fn addresses_get_the_configured_port_whatever_the_way_to_them() {
         r#"{__address__="10.0.0.1:80", __meta_dns_name="h.example"}"#,
         r#"{__address__="10.0.0.2:80", __meta_dns_name="h.example"}"#,
     ];
-    assert_eq!(shown(&dns.refresh(&metrics).await), expected, "sorted, however they come");
+    assert_eq!(shown(&dns.refresh(&metrics).await), expected, "targets are sorted");
 }
 
 #[tokio::test]
-async fn aaaa_mx_and_ns_records_are_understood() {
+async fn supports_aaaa_mx_and_ns_records() {
     for (kind, data, expected) in [
         (
             "AAAA",
@@ -134,7 +134,7 @@ async fn aaaa_mx_and_ns_records_are_understood() {
 }
 
 #[tokio::test]
-async fn a_failing_name_keeps_its_targets_and_a_vanished_one_loses_them() {
+async fn failed_lookup_keeps_targets_and_nxdomain_removes_them() {
     let (mut dns, zone, metrics, registry) = dns("names = [\"a.\", \"b.\"]\ntype = \"A\"\nport = 80").await;
     let address = |last| RData::A(A(Ipv4Addr::new(10, 0, 0, last)));
     zone.lock().insert(("a.".into(), RecordType::A), Ok(vec![address(1)]));
@@ -155,7 +155,7 @@ async fn a_failing_name_keeps_its_targets_and_a_vanished_one_loses_them() {
     let third = dns.refresh(&metrics).await;
     assert!(
         shown(&third).is_empty() && third.failures.is_empty(),
-        "no such name and no such record are answers: {third:?}"
+        "a missing name or record is not a failure: {third:?}"
     );
     let text = prometheus::TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
     assert!(
@@ -166,7 +166,7 @@ async fn a_failing_name_keeps_its_targets_and_a_vanished_one_loses_them() {
 }
 
 #[tokio::test]
-async fn a_name_may_have_underscores_anywhere() {
+async fn names_can_contain_underscores() {
     let (mut dns, zone, metrics, _) = dns("names = [\"tasks.shop_web\"]\ntype = \"A\"\nport = 80").await;
     let records = vec![RData::A(A(Ipv4Addr::new(10, 0, 0, 1)))];
     zone.lock().insert(("tasks.shop_web.".into(), RecordType::A), Ok(records));
@@ -175,14 +175,18 @@ async fn a_name_may_have_underscores_anywhere() {
 }
 
 #[tokio::test]
-async fn a_failure_in_one_domain_is_not_hidden_by_the_others() {
+async fn failure_in_one_search_domain_is_reported() {
     let (mut dns, zone, metrics, _) = dns("names = [\"h\"]\ntype = \"A\"\nport = 80").await;
     let address = |last| Ok(vec![RData::A(A(Ipv4Addr::new(10, 0, 0, last)))]);
     let key = |name: &str| (name.to_owned(), RecordType::A);
     zone.lock().insert(key("h.one."), address(1));
     zone.lock().insert(key("h."), address(3));
     let expected = [r#"{__address__="10.0.0.1:80", __meta_dns_name="h"}"#];
-    assert_eq!(shown(&dns.refresh(&metrics).await), expected, "a short name is tried as it is at last");
+    assert_eq!(
+        shown(&dns.refresh(&metrics).await),
+        expected,
+        "a short name is tried without a search domain last"
+    );
     zone.lock().remove(&key("h."));
     zone.lock().insert(key("h.one."), Err(ResponseCode::ServFail));
     let failed = dns.refresh(&metrics).await;
@@ -193,7 +197,7 @@ async fn a_failure_in_one_domain_is_not_hidden_by_the_others() {
 }
 
 #[test]
-fn arguments_are_checked() {
+fn validates_arguments() {
     let check = |source: &str| {
         syntax::decode_str::<Arguments>(source, &syntax::Scope::new()).map_err(|error| error.to_string())
     };

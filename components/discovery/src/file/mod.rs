@@ -128,7 +128,7 @@ impl Discovery for Files {
         metrics.scan_duration.observe(started.elapsed());
         match scanned {
             Ok(found) => self.take(found, metrics),
-            Err(error) => Refreshed::failed(format!("reading files was cut short: {error}")),
+            Err(error) => Refreshed::failed(format!("the file scan was interrupted: {error}")),
         }
     }
 
@@ -142,7 +142,7 @@ impl Files {
         let blind = self.watcher.watch(folders);
         if !blind.is_empty() && !self.was_blind {
             metrics.watcher_errors.inc();
-            tracing::warn!(folder = %blind[0].folder.display(), error = blind[0].cause, "changes are only seen at refresh_interval");
+            tracing::warn!(folder = %blind[0].folder.display(), error = blind[0].cause, "failed to watch directory; changes are detected only at refresh_interval");
         }
         self.was_blind = !blind.is_empty();
     }

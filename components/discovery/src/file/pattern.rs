@@ -39,12 +39,13 @@ impl Pattern {
     pub(super) fn new(text: &str) -> Result<Self, String> {
         let name =
             Path::new(text).file_name().and_then(|name| name.to_str()).filter(|_| !text.ends_with('/'));
-        let name = name.ok_or_else(|| format!("files: {text:?} names no file"))?;
+        let name = name.ok_or_else(|| format!("files: {text:?} has no file name"))?;
         // If the extension contains a wildcard, each matching file is checked when it is read.
         let extension = name.rsplit_once('.').map(|(_, extension)| extension);
         if !is_readable(name) && !extension.is_some_and(has_wildcards) {
             return Err(format!(
-                "files: {text:?} must end in .json, .yml or .yaml, as that tells how to read it"
+                "files: {text:?} must end in .json, .yml or .yaml, because the extension determines the \
+                 format"
             ));
         }
         let mut base = PathBuf::new();
@@ -135,7 +136,7 @@ fn glob(element: &str, text: &str) -> Result<GlobMatcher, String> {
         .collect();
     let glob = GlobBuilder::new(&escaped).literal_separator(true).backslash_escape(true).build();
     glob.map(|glob| glob.compile_matcher())
-        .map_err(|error| format!("files: {text:?} is no pattern: {}", error.kind()))
+        .map_err(|error| format!("files: {text:?} is not a valid pattern: {}", error.kind()))
 }
 
 #[cfg(test)]
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_those_that_alloy_reads() {
+    fn accepts_same_paths_as_alloy() {
         for taken in [
             "a.json",
             "/x/y.yml",
@@ -162,12 +163,12 @@ mod tests {
             assert!(Pattern::new(taken).is_ok(), "{taken}");
         }
         for (refused, cause) in [
-            ("", "names no file"),
-            ("/x/", "names no file"),
+            ("", "has no file name"),
+            ("/x/", "has no file name"),
             ("a", "must end in .json, .yml or .yaml"),
             ("a.txt", "must end in .json, .yml or .yaml"),
             ("/x/*", "must end in .json, .yml or .yaml"),
-            ("/x/[a.json", "is no pattern: "),
+            ("/x/[a.json", "is not a valid pattern: "),
         ] {
             let error = Pattern::new(refused).unwrap_err();
             assert!(error.contains(cause) && error.contains(&format!("{refused:?}")), "{error}");
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn matching_files_are_found_in_order_with_the_patterns_spelling() {
+    fn lists_matching_files_in_sorted_order() {
         let folder = tempfile::tempdir().unwrap();
         for name in ["b.json", "a.json", ".hidden.json", "c.yml", "{x}.json", "ab.json"] {
             std::fs::write(folder.path().join(name), "").unwrap();
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcards_match_folders_too() {
+    fn wildcards_match_directories() {
         let root = tempfile::tempdir().unwrap();
         for folder in ["b", "a/in", "c"] {
             std::fs::create_dir_all(root.path().join(folder)).unwrap();

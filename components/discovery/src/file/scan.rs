@@ -48,14 +48,14 @@ pub(super) fn scan(patterns: &[Pattern]) -> Found {
 fn read(path: &Path) -> Result<Content, String> {
     let name = path.to_string_lossy();
     if !is_readable(&name) {
-        return Err("its name must end in .json, .yml or .yaml".to_owned());
+        return Err("the file name must end in .json, .yml or .yaml".to_owned());
     }
     let file = File::open(path).map_err(|error| error.to_string())?;
     let modified = file.metadata().and_then(|metadata| metadata.modified()).ok();
     let mut text = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut text).map_err(|error| error.to_string())?;
     if text.len() as u64 > MAX_FILE {
-        return Err(format!("is larger than {MAX_FILE} bytes"));
+        return Err(format!("the file is larger than {MAX_FILE} bytes"));
     }
     let meta = ("__meta_filepath", &*name);
     let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));

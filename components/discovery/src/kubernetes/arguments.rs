@@ -113,7 +113,9 @@ pub struct AttachMetadata {
 impl Arguments {
     fn check(&self) -> Result<(), String> {
         if self.namespaces.own_namespace && self.client != ClientArguments::default() {
-            return Err("own_namespace is that of a pod, so it can't be used together with api_server or kubeconfig_file".to_owned());
+            return Err("own_namespace requires running in a pod and cannot be used with api_server or \
+                 kubeconfig_file"
+                .to_owned());
         }
         self.selectors.iter().try_for_each(|chosen| self.check_selector(chosen))
     }
@@ -124,13 +126,13 @@ impl Arguments {
         if !selectable.contains(role) {
             let names: Vec<String> = selectable.iter().map(ToString::to_string).collect();
             return Err(format!(
-                "the role {} has selectors for {} only, not for {role}",
+                "role {} supports only selectors for {}, not for {role}",
                 self.role,
                 names.join(", ")
             ));
         }
-        selector::parse(label).map_err(|error| format!("the label selector {label:?}: {error}"))?;
-        selector::check_fields(field).map_err(|error| format!("the field selector {field:?}: {error}"))
+        selector::parse(label).map_err(|error| format!("invalid label selector {label:?}: {error}"))?;
+        selector::check_fields(field).map_err(|error| format!("invalid field selector {field:?}: {error}"))
     }
 
     /// Returns the namespaces to watch. Nodes are not namespaced, so the `node` role ignores them, as in

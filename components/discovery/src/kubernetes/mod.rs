@@ -71,9 +71,9 @@ impl Discovery for Kubernetes {
     fn source(&self) -> String {
         let Arguments { role, client, .. } = &self.arguments;
         match &client.api_server.0 {
-            Some(url) => format!("the role {role} of {url}"),
-            None if client.kubeconfig_file.is_empty() => format!("the role {role}"),
-            None => format!("the role {role} of {}", client.kubeconfig_file),
+            Some(url) => format!("role {role} at {url}"),
+            None if client.kubeconfig_file.is_empty() => format!("role {role}"),
+            None => format!("role {role} from {}", client.kubeconfig_file),
         }
     }
 
@@ -136,13 +136,13 @@ impl Metrics {
             "The number of failed WATCH/LIST requests.",
         )?;
         let objects = IntGaugeVec::new(
-            Opts::new("collector_kubernetes_objects", "Objects of Kubernetes that are being followed."),
+            Opts::new("collector_kubernetes_objects", "Number of Kubernetes objects currently watched."),
             &["kind"],
         )?;
         let stale = GaugeVec::new(
             Opts::new(
                 "collector_kubernetes_stale_seconds",
-                "How long the API server has refused to tell changes; 0 if it does not.",
+                "Seconds for which the watch has been failing, or 0 if it is healthy.",
             ),
             &["kind"],
         )?;
@@ -162,21 +162,21 @@ impl Metrics {
     fn observe(&self, news: &[News]) {
         self.objects.reset();
         self.stale.reset();
-        for news in news {
-            let plural = news.resource.plural;
+        for status in news {
+            let plural = status.resource.plural;
             if let Some(role) = Role::ALL.iter().find(|role| role.resource().plural == plural) {
                 for (event, count) in [
-                    ("add", news.events.added),
-                    ("delete", news.events.deleted),
-                    ("update", news.events.updated),
+                    ("add", status.events.added),
+                    ("delete", status.events.deleted),
+                    ("update", status.events.updated),
                 ] {
                     self.events.with_label_values(&[role.as_str(), event]).inc_by(count);
                 }
             }
-            self.failures.inc_by(news.failures);
-            self.objects.with_label_values(&[plural]).add(news.objects as i64);
+            self.failures.inc_by(status.failures);
+            self.objects.with_label_values(&[plural]).add(status.objects as i64);
             let stale = self.stale.with_label_values(&[plural]);
-            stale.set(stale.get().max(news.stale().as_secs_f64()));
+            stale.set(stale.get().max(status.stale().as_secs_f64()));
         }
     }
 }
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pods_are_updated_sooner_than_other_roles_unless_there_are_many() {
+    fn pod_update_gap_grows_with_target_count() {
         let gap = |role: &str, targets| {
             let arguments = syntax::decode_str(&format!("role = {role:?}"), &syntax::Scope::new()).unwrap();
             Kubernetes { targets, ..Kubernetes::new(arguments).unwrap() }.min_gap().as_secs()

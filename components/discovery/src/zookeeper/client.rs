@@ -43,7 +43,7 @@ pub fn address(server: &str) -> Result<(String, u16), String> {
     match server.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && (!host.contains(':') || host.ends_with(']')) => {
             let port =
-                port.parse().map_err(|_| format!("the server {server:?} has no port; write host:port"))?;
+                port.parse().map_err(|_| format!("server {server:?} has an invalid port; use host:port"))?;
             Ok((host.trim_matches(['[', ']']).to_owned(), port))
         }
         _ => Ok((server.to_owned(), PORT)),
@@ -105,7 +105,7 @@ impl ZooKeeper {
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = || Err(format!("no answer within {limit:?}"));
+    let late = || Err(format!("no response within {limit:?}"));
     timeout_at(Instant::now() + limit, work).await.unwrap_or_else(|_| late())
 }
 
@@ -122,7 +122,7 @@ async fn open(wire: &mut Wire) -> Result<(), String> {
     send(wire, &request).await?;
     let answer = receive(wire).await?;
     let granted = Reader(&answer[4.min(answer.len())..]).int()?;
-    if granted > 0 { Ok(()) } else { Err("the server gives no session".to_owned()) }
+    if granted > 0 { Ok(()) } else { Err("the server did not grant a session".to_owned()) }
 }
 
 /// Requests the data and children of each node. Responses arrive in request order.
@@ -167,7 +167,7 @@ async fn answer(wire: &mut Wire) -> Result<Option<Vec<u8>>, String> {
         0 => Ok(Some(answer[16..].to_vec())),
         NO_NODE => Ok(None),
         -102 => Err("no permission to read a node".to_owned()),
-        other => Err(format!("the server answers with the error {other}")),
+        other => Err(format!("the server returned error code {other}")),
     }
 }
 
@@ -180,7 +180,7 @@ async fn send(wire: &mut Wire, message: &[u8]) -> Result<(), String> {
 async fn receive(wire: &mut Wire) -> Result<Vec<u8>, String> {
     let length = wire.read_i32().await.map_err(|error| error.to_string())?;
     let length = usize::try_from(length).ok().filter(|length| *length <= MAX_ANSWER);
-    let length = length.ok_or("this is no ZooKeeper server, or its answer is too long")?;
+    let length = length.ok_or("the peer is not a ZooKeeper server, or its response is too large")?;
     let mut message = vec![0; length];
     wire.read_exact(&mut message).await.map_err(|error| error.to_string())?;
     Ok(message)
@@ -191,7 +191,7 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn int(&mut self) -> Result<i32, String> {
-        let (number, rest) = self.0.split_first_chunk().ok_or("the server's answer is cut off")?;
+        let (number, rest) = self.0.split_first_chunk().ok_or("the server response is truncated")?;
         self.0 = rest;
         Ok(i32::from_be_bytes(*number))
     }
@@ -199,7 +199,7 @@ impl<'a> Reader<'a> {
     /// Reads a buffer. A node without data has the length -1, which yields an empty slice.
     fn buffer(&mut self) -> Result<&'a [u8], String> {
         let length = usize::try_from(self.int()?).unwrap_or_default();
-        let (buffer, rest) = self.0.split_at_checked(length).ok_or("the server's answer is cut off")?;
+        let (buffer, rest) = self.0.split_at_checked(length).ok_or("the server response is truncated")?;
         self.0 = rest;
         Ok(buffer)
     }
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_are_hosts_and_ports() {
+    fn parses_server_addresses() {
         assert_eq!(address("a"), Ok(("a".to_owned(), 2181)));
         assert_eq!(address("a:1"), Ok(("a".to_owned(), 1)));
         assert_eq!(address("[::1]:1"), Ok(("::1".to_owned(), 1)));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_cut_off_is_an_error() {
+    fn truncated_response_is_an_error() {
         assert_eq!(Reader(&[0, 0, 0, 1, 7]).buffer(), Ok(&[7][..]));
         assert_eq!(Reader(&[255, 255, 255, 255]).buffer(), Ok(&[][..]));
         assert!(Reader(&[0, 0, 0, 2, 7]).buffer().is_err() && Reader(&[0]).int().is_err());

@@ -35,7 +35,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.servers.is_empty() || self.paths.is_empty() {
-            return Err("servers and paths must have one each at least".to_owned());
+            return Err("servers and paths must not be empty".to_owned());
         }
         if let Some(path) = self.paths.iter().find(|path| !path.starts_with('/')) {
             return Err(format!("paths must begin with '/': {path}"));
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_of_both_formats_are_read() {
+    fn parses_nerve_and_serverset_members() {
         let target = Nerve::target(&json!({"host": "10.0.0.1", "port": 80, "name": "n"}), "/a/b").unwrap();
         assert_eq!(
             target.0.to_string(),

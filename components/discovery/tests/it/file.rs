@@ -29,7 +29,7 @@ fn target(address: &str, path: &Path) -> String {
 }
 
 #[tokio::test]
-async fn files_are_read_and_every_kind_of_change_is_seen_at_once() {
+async fn detects_file_creation_change_and_removal() {
     let folder = tempfile::tempdir().unwrap();
     let (a, b) = (folder.path().join("a.json"), folder.path().join("b.yml"));
     replace(&a, &json("a:1"));
@@ -54,7 +54,7 @@ async fn files_are_read_and_every_kind_of_change_is_seen_at_once() {
 }
 
 #[tokio::test]
-async fn a_broken_file_keeps_its_last_good_targets_while_others_change() {
+async fn invalid_file_keeps_last_valid_targets() {
     let folder = tempfile::tempdir().unwrap();
     let (a, b) = (folder.path().join("a.json"), folder.path().join("b.json"));
     replace(&a, &json("a:1"));
@@ -79,7 +79,7 @@ async fn a_broken_file_keeps_its_last_good_targets_while_others_change() {
 }
 
 #[tokio::test]
-async fn a_folder_that_comes_later_is_found_at_the_interval_and_watched_from_then_on() {
+async fn directory_created_later_is_found_and_watched() {
     let parent = tempfile::tempdir().unwrap();
     let folder = parent.path().join("later");
     let mut running = start(&folder, "a.json", "20ms");
@@ -96,13 +96,13 @@ async fn a_folder_that_comes_later_is_found_at_the_interval_and_watched_from_the
 }
 
 #[tokio::test]
-async fn wrong_paths_are_refused() {
+async fn rejects_invalid_paths() {
     let error = running("discovery.file", "files = [\"/x/a.txt\"]").err().unwrap();
     assert!(error.contains("\"/x/a.txt\" must end in .json, .yml or .yaml"), "{error}");
 }
 
 #[tokio::test]
-async fn folders_that_match_are_watched_and_files_that_cannot_be_read_are_named() {
+async fn watches_matching_directories_and_reports_unreadable_files() {
     let root = tempfile::tempdir().unwrap();
     let (a, b) = (root.path().join("a/x.json"), root.path().join("b/x.json"));
     fs::create_dir(root.path().join("a")).unwrap();
@@ -117,12 +117,12 @@ async fn folders_that_match_are_watched_and_files_that_cannot_be_read_are_named(
     replace(&b, &json("b:2"));
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:2", &b)]);
     replace(&root.path().join("a/x.jar"), "");
-    running.until("unhealthy", "x.jar: its name must end in .json, .yml or .yaml").await;
+    running.until("unhealthy", "x.jar: the file name must end in .json, .yml or .yaml").await;
     running.stop().await;
 }
 
 #[tokio::test]
-async fn new_files_that_cannot_be_read_do_not_take_the_old_targets_away() {
+async fn unreadable_new_files_keep_previous_targets() {
     let folder = tempfile::tempdir().unwrap();
     let (a, b) = (folder.path().join("a.json"), folder.path().join("b.json"));
     replace(&a, &json("a:1"));

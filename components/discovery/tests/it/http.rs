@@ -20,10 +20,10 @@ fn start(url: &str, more: &str) -> Running {
 }
 
 #[tokio::test]
-async fn targets_are_exported_with_their_labels_and_the_server_is_asked_as_prometheus_asks() {
+async fn exports_targets_and_sends_prometheus_request_headers() {
     let server = Server::start(|_| Some(json(ONE))).await;
     let mut running = start(&server.url, "bearer_token = \"t\"");
-    assert!(running.targets("targets").is_empty(), "nothing is known before the first answer");
+    assert!(running.targets("targets").is_empty(), "there are no targets before the first response");
     let expected = format!(r#"{{__address__="a:1", __meta_url="{}", env="prod"}}"#, server.url);
     assert_eq!(running.next_targets().await, [expected]);
     running.until("healthy", "1 targets").await;
@@ -37,7 +37,7 @@ async fn targets_are_exported_with_their_labels_and_the_server_is_asked_as_prome
 }
 
 #[tokio::test]
-async fn a_failing_server_leaves_the_last_targets_and_is_told_as_the_cause() {
+async fn server_failure_keeps_targets_and_reports_cause() {
     let faults: [(Fault, &str); 4] = [
         (
             || Response::builder().status(503).body(Full::default()).unwrap(),
@@ -83,7 +83,7 @@ async fn a_failing_server_leaves_the_last_targets_and_is_told_as_the_cause() {
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_answer_fails_within_the_interval_and_holds_up_nothing() {
+async fn unresponsive_server_times_out_without_blocking() {
     let server = Server::start(|_| None).await;
     let running = start(&server.url, "refresh_interval = \"30ms\"");
     running.until("unhealthy", "no answer within 30ms").await;
@@ -92,7 +92,7 @@ async fn a_server_that_does_not_answer_fails_within_the_interval_and_holds_up_no
     while server.asked.lock().len() < 2 {
         tokio::task::yield_now().await;
     }
-    assert!(!running_long.debug_info().await.is_empty(), "asked in the middle of a refresh");
+    assert!(!running_long.debug_info().await.is_empty(), "debug info is available during a refresh");
     running_long.update(&format!("url = \"{}\"", other.url));
     assert!(running_long.next_targets().await[0].contains("b:1"));
     running_long.stop().await;
@@ -100,7 +100,7 @@ async fn a_server_that_does_not_answer_fails_within_the_interval_and_holds_up_no
 }
 
 #[tokio::test]
-async fn new_arguments_keep_the_old_targets_until_they_have_found_some() {
+async fn new_arguments_keep_old_targets_until_first_success() {
     let server = Server::start(|_| Some(json(ONE))).await;
     let mut running = start(&server.url, "");
     running.next_targets().await;
@@ -121,7 +121,7 @@ async fn new_arguments_keep_the_old_targets_until_they_have_found_some() {
 }
 
 #[tokio::test]
-async fn a_password_in_the_url_is_sent_and_never_shown() {
+async fn url_password_is_sent_but_redacted() {
     let broken = Arc::new(AtomicBool::new(false));
     let answer = broken.clone();
     let server =
@@ -138,7 +138,7 @@ async fn a_password_in_the_url_is_sent_and_never_shown() {
 }
 
 #[tokio::test]
-async fn wrong_arguments_are_refused() {
+async fn rejects_invalid_arguments() {
     for (body, part) in [
         ("", "url"),
         ("url = \"ftp://x\"", "only http and https"),

@@ -23,7 +23,7 @@ fn addresses(targets: &[String]) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn pods_become_targets_and_those_of_before_stay_while_the_server_is_away() {
+async fn pod_targets_survive_api_server_outage() {
     let server = ApiServer::start().await;
     server.apply(pod("a", "p", "10.0.0.1"));
     let mut running = start(&server, "role = \"pod\"");
@@ -35,7 +35,7 @@ async fn pods_become_targets_and_those_of_before_stay_while_the_server_is_away()
     let url = server.url();
     running.update(&format!("api_server = \"{url}\"\nrole = \"pod\"\nselectors {{\nrole = \"pod\"\nfield = \"spec.nodeName=n\"\n}}"));
     running.until("unhealthy", "1 targets stay").await;
-    assert!(running.is_quiet(), "nothing is exported from what has not been read");
+    assert!(running.is_quiet(), "nothing is exported before the list completes");
     server.faults(|faults| faults.is_away = false);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80", "10.0.0.2:80"]);
     let metrics = running.metrics();
@@ -50,7 +50,7 @@ async fn pods_become_targets_and_those_of_before_stay_while_the_server_is_away()
 }
 
 #[tokio::test]
-async fn a_namespace_that_is_refused_costs_the_others_nothing() {
+async fn forbidden_namespace_does_not_affect_others() {
     let server = ApiServer::start().await;
     server.apply(pod("a", "p", "10.0.0.1"));
     server.apply(pod("b", "q", "10.0.0.2"));
@@ -67,19 +67,23 @@ async fn a_namespace_that_is_refused_costs_the_others_nothing() {
     let body = "role = \"pod\"\nbearer_token = \"t\"\nnamespaces {\nnames = [\"b\", \"a\", \"a\"]\n}";
     let mut running = start(&server, body);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80"]);
-    let told = running.until("unhealthy", "can't watch pods in the namespace b").await;
+    let told = running.until("unhealthy", "cannot watch pods in namespace b").await;
     assert!(
         told.contains(
-            "to a Role in the namespace b with the rule apiGroups: [\"\"], resources: [\"pods\"], verbs: [\"list\", \"watch\"]"
+            "to a Role in namespace b with the rule apiGroups: [\"\"], resources: [\"pods\"], verbs: \
+             [\"list\", \"watch\"]"
         ),
         "{told}"
     );
-    assert!(server.asked().iter().all(|asked| asked.uri.starts_with("/api/v1/namespaces/")), "least rights");
+    assert!(
+        server.asked().iter().all(|asked| asked.uri.starts_with("/api/v1/namespaces/")),
+        "only namespaced requests are sent"
+    );
     running.stop().await;
 }
 
 #[tokio::test]
-async fn a_selector_that_finds_nothing_empties_the_list() {
+async fn selector_without_matches_clears_targets() {
     let server = ApiServer::start().await;
     server.apply(pod("a", "p", "10.0.0.1"));
     let mut running = start(&server, "role = \"pod\"");
@@ -91,17 +95,17 @@ async fn a_selector_that_finds_nothing_empties_the_list() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_no_api_server_s_is_told() {
+async fn reports_address_that_is_not_an_api_server() {
     let server = ApiServer::start().await;
     let refusal = testkit::kubernetes::Refusal::new(404, "", "");
     server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), refusal)));
     let running = start(&server, "role = \"pod\"");
-    running.until("unhealthy", "check that the address is that of a Kubernetes API server").await;
+    running.until("unhealthy", "check that the address points to a Kubernetes API server").await;
     running.stop().await;
 }
 
 #[tokio::test]
-async fn nodes_lie_in_no_namespace() {
+async fn node_role_ignores_namespaces() {
     let server = ApiServer::start().await;
     server.apply(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": [{"type": "InternalIP", "address": "10.0.0.1"}], "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}}));
     let mut running = start(&server, "role = \"node\"\nnamespaces {\nnames = [\"a\"]\n}");
@@ -110,20 +114,20 @@ async fn nodes_lie_in_no_namespace() {
 }
 
 #[test]
-fn arguments_that_can_t_work_are_refused_with_a_reason() {
+fn rejects_invalid_arguments_with_reason() {
     for (body, part) in [
         ("role = \"pods\"", "\"pods\" is none of node, pod, service, endpoints, endpointslice, ingress"),
-        ("role = \"pod\"\nbearer_token = \"hunter2\"", "need api_server"),
-        ("role = \"pod\"\napi_server = \"http://x\"\nkubeconfig_file = \"y\"", "can't be used together"),
+        ("role = \"pod\"\nbearer_token = \"hunter2\"", "require api_server"),
+        ("role = \"pod\"\napi_server = \"http://x\"\nkubeconfig_file = \"y\"", "cannot be used together"),
         ("role = \"pod\"\nkubeconfig_file = \"y\"\nnamespaces {\nown_namespace = true\n}", "own_namespace"),
         (
             "role = \"node\"\nselectors {\nrole = \"pod\"\n}",
-            "the role node has selectors for node only, not for pod",
+            "role node supports only selectors for node, not for pod",
         ),
-        ("role = \"pod\"\nselectors {\nrole = \"pod\"\nlabel = \"a b\"\n}", "the label selector \"a b\""),
+        ("role = \"pod\"\nselectors {\nrole = \"pod\"\nlabel = \"a b\"\n}", "invalid label selector \"a b\""),
         (
             "role = \"pod\"\nselectors {\nrole = \"pod\"\nfield = \"nodeName\"\n}",
-            "the field selector \"nodeName\"",
+            "invalid field selector \"nodeName\"",
         ),
     ] {
         let error = running("discovery.kubernetes", body).err().unwrap();
@@ -132,7 +136,7 @@ fn arguments_that_can_t_work_are_refused_with_a_reason() {
 }
 
 #[tokio::test]
-async fn a_kubelet_lists_the_pods_of_its_node() {
+async fn kubelet_lists_pods_of_its_node() {
     let server = ApiServer::start().await;
     server.apply(pod("a", "p", "10.0.0.1"));
     server.apply(pod("b", "q", "10.0.0.2"));
@@ -144,6 +148,6 @@ async fn a_kubelet_lists_the_pods_of_its_node() {
     server.faults(|faults| {
         faults.refuse = Some(("/pods".to_owned(), testkit::kubernetes::Refusal::new(403, "Forbidden", "no")));
     });
-    running.until("unhealthy", "may get nodes/pods").await;
+    running.until("unhealthy", "can get nodes/pods").await;
     running.stop().await;
 }

@@ -22,13 +22,13 @@ fn body(targets: &str, rules: &str) -> String {
 }
 
 #[tokio::test]
-async fn targets_are_relabelled_at_once_and_when_they_or_the_rules_change() {
+async fn relabels_on_start_and_on_every_update() {
     let targets = r#"{ __address__ = "a:1", env = "prod" }, { __address__ = "b:1", env = "dev" }"#;
     let mut running = running("discovery.relabel", &body(targets, RULES)).unwrap();
     assert_eq!(
         running.targets("output"),
         [r#"{__address__="a:1", env="prod", instance="a"}"#],
-        "with the first exports"
+        "the initial exports are relabeled"
     );
     running.until("healthy", "1 of 2 targets kept").await;
     running.update(&body(&format!("{targets}, {{ __address__ = \"c:1\", env = \"stage\" }}"), RULES));
@@ -37,12 +37,12 @@ async fn targets_are_relabelled_at_once_and_when_they_or_the_rules_change() {
     assert!(running.debug_info().await.contains("dropped"));
     running.update(&body(targets, ""));
     running.next().await;
-    assert_eq!(running.targets("output").len(), 2, "without rules all stay as they are");
+    assert_eq!(running.targets("output").len(), 2, "without rules, all targets are kept");
     running.stop().await;
 }
 
 #[tokio::test]
-async fn what_is_known_of_a_target_ends_with_the_rules_and_equal_targets_stay_two() {
+async fn rule_change_clears_cache_and_duplicates_are_kept() {
     let rules = |env: &str| format!("rule {{\ntarget_label = \"env\"\nreplacement = \"{env}\"\n}}");
     let target = r#"{ __address__ = "a:1" }"#;
     let mut running =
@@ -62,7 +62,7 @@ async fn what_is_known_of_a_target_ends_with_the_rules_and_equal_targets_stay_tw
 }
 
 #[tokio::test]
-async fn the_rules_are_lent_to_others() {
+async fn exports_rules_for_reuse() {
     let running = running("discovery.relabel", &body("", RULES)).unwrap();
     let value = running.exports.to_object().unwrap().get("rules").unwrap().clone();
     let rules = RelabelRules::from_value(&value).unwrap();
@@ -74,7 +74,7 @@ async fn the_rules_are_lent_to_others() {
 }
 
 #[tokio::test]
-async fn wrong_rules_are_refused_in_alloys_words() {
+async fn rejects_invalid_rules_with_alloy_messages() {
     for (rule, message) in [
         ("action = \"keepp\"", "unrecognized action type \"keepp\""),
         (

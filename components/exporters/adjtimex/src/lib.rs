@@ -75,7 +75,7 @@ fn adjtimex() -> io::Result<(i32, libc::timex)> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn this_machine_has_a_clock_that_ticks() {
+    fn local_clock_state_is_plausible() {
         let state = super::state().unwrap();
         assert!(state.tick > 0.0 && (0.9..1.1).contains(&state.frequency), "{state:?}");
     }

@@ -63,13 +63,13 @@ impl Module {
     fn check(&self) -> Result<(), String> {
         let http = &self.http;
         if !http.body.is_empty() && !http.body_file.is_empty() {
-            return Err("setting body and body_file both are not allowed".to_owned());
+            return Err("body and body_file are mutually exclusive".to_owned());
         }
         if self.prober == Prober::Dns && self.dns.query_name.is_empty() {
             return Err("query name must be set for DNS module".to_owned());
         }
         if self.dns.dns_over_tls && self.dns.transport_protocol != "tcp" {
-            return Err("dns_over_tls needs transport_protocol: tcp".to_owned());
+            return Err("dns_over_tls requires transport_protocol: tcp".to_owned());
         }
         Ok(())
     }
@@ -79,15 +79,15 @@ impl Module {
         let http = &self.http;
         let source = match self.prober {
             Prober::Http if http.proxy_url.is_some() || http.proxy_from_environment => {
-                return Some("a proxy is not supported here yet");
+                return Some("proxies are not supported yet");
             }
-            Prober::Http if http.oauth2.is_some() => return Some("oauth2 is not supported here yet"),
+            Prober::Http if http.oauth2.is_some() => return Some("oauth2 is not supported yet"),
             Prober::Tcp => &self.tcp.source_ip_address,
             Prober::Icmp => &self.icmp.source_ip_address,
             Prober::Dns => &self.dns.source_ip_address,
             Prober::Http | Prober::Grpc => return None,
         };
-        (!source.is_empty()).then_some("source_ip_address is not supported here yet")
+        (!source.is_empty()).then_some("source_ip_address is not supported yet")
     }
 }
 
@@ -398,7 +398,7 @@ fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         "K" => 1 << 10,
         "M" => 1 << 20,
         "G" => 1 << 30,
-        _ => return Err(de::Error::custom(format!("{text:?} is no size: write 10MB"))),
+        _ => return Err(de::Error::custom(format!("invalid size {text:?}; expected a value such as 10MB"))),
     };
     text[..digits].parse::<u64>().map(|count| count * factor).map_err(de::Error::custom)
 }

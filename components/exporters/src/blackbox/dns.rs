@@ -39,7 +39,7 @@ pub async fn run(probe: &Probe<'_>, module: &Dns, out: &mut Families) -> Result<
     gauge(out, "probe_dns_additional_rrs", &[], count(|answer| answer.additionals.len()));
     gauge(out, "probe_dns_query_succeeded", &[], f64::from(u8::from(seen.answer.is_some())));
     result?;
-    let Some(answer) = &seen.answer else { return Err("no answer".to_owned()) };
+    let Some(answer) = &seen.answer else { return Err("no response".to_owned()) };
     if let Some(serial) = answer.answers.iter().find_map(|record| match &record.data {
         RData::SOA(zone) => Some(zone.serial),
         _ => None,
@@ -57,7 +57,7 @@ fn judge(answer: &Message, module: &Dns) -> Result<(), String> {
         codes => codes.iter().any(|valid| valid == code),
     };
     if !is_valid {
-        return Err(format!("the answer is {code}"));
+        return Err(format!("unexpected response code: {code}"));
     }
     for (part, records, rules) in [
         ("answer", &answer.answers, &module.validate_answer_rrs),
@@ -90,11 +90,11 @@ impl Records {
             && !records.is_empty()
             && records.iter().all(|record| all.iter().all(|one| one.0.is_match(record)))
         {
-            return Err("all match fail_if_all_match_regexp".to_owned());
+            return Err("all records match fail_if_all_match_regexp".to_owned());
         }
         let none = &self.fail_if_none_matches_regexp;
         if !none.is_empty() && !records.iter().any(|record| matches(record, none)) {
-            return Err("none matches fail_if_none_matches_regexp".to_owned());
+            return Err("no record matches fail_if_none_matches_regexp".to_owned());
         }
         Ok(())
     }
@@ -132,14 +132,14 @@ fn question(module: &Dns) -> Result<Vec<u8>, String> {
     let mut name = Name::from_ascii(&module.query_name).map_err(|error| format!("query_name: {error}"))?;
     name.set_fqdn(true);
     let kind: RecordType =
-        module.query_type.parse().map_err(|_| format!("query type {:?} is none", module.query_type))?;
+        module.query_type.parse().map_err(|_| format!("invalid query type {:?}", module.query_type))?;
     let class = match &*module.query_class {
         "IN" => DNSClass::IN,
         "CH" | "CHAOS" => DNSClass::CH,
         "HS" => DNSClass::HS,
         "NONE" => DNSClass::NONE,
         "ANY" => DNSClass::ANY,
-        other => return Err(format!("query class {other:?} is none")),
+        other => return Err(format!("invalid query class {other:?}")),
     };
     let mut query = Query::query(name, kind);
     query.set_query_class(class);

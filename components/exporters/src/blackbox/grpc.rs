@@ -47,9 +47,9 @@ pub async fn run(probe: &Probe<'_>, module: &Grpc, out: &mut Families) -> Result
     match (seen.code, seen.state) {
         (Some(0.0), Some(1)) => Ok(()),
         (Some(0.0), state) => {
-            Err(format!("the service is {}", state.map_or("in no known state", |at| STATES[at])))
+            Err(format!("the service is {}", state.map_or("in an unknown state", |at| STATES[at])))
         }
-        (code, _) => Err(format!("the server answers with the code {}", code.unwrap_or(UNAVAILABLE))),
+        (code, _) => Err(format!("the server returned gRPC status code {}", code.unwrap_or(UNAVAILABLE))),
     }
 }
 

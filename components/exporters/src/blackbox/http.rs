@@ -58,8 +58,8 @@ pub async fn run(probe: &Probe<'_>, module: &Http, out: &mut Families) -> Result
     }
     result?;
     match seen.secured.is_some() {
-        true if module.fail_if_ssl => Err("the last request was made over TLS".to_owned()),
-        false if module.fail_if_not_ssl => Err("the last request was not made over TLS".to_owned()),
+        true if module.fail_if_ssl => Err("the final request used TLS".to_owned()),
+        false if module.fail_if_not_ssl => Err("the final request did not use TLS".to_owned()),
         _ => Ok(()),
     }
 }
@@ -114,12 +114,12 @@ impl<'a> Trip<'a> {
         let mut headers = HeaderMap::new();
         let mut host = probe.hostname.map(str::to_owned);
         for (name, value) in &module.headers {
-            let name: HeaderName = name.parse().map_err(|_| format!("{name:?} is no header"))?;
+            let name: HeaderName = name.parse().map_err(|_| format!("invalid header name {name:?}"))?;
             if name == header::HOST {
                 host = host.or_else(|| Some(value.clone()));
                 continue;
             }
-            headers.insert(name, value.parse().map_err(|_| "a header's value can't be sent".to_owned())?);
+            headers.insert(name, value.parse().map_err(|_| "invalid header value".to_owned())?);
         }
         if let Some(login) = login(module)? {
             headers.insert(header::AUTHORIZATION, login);
@@ -128,7 +128,7 @@ impl<'a> Trip<'a> {
         if module.compression.is_empty() {
             headers.entry(header::ACCEPT_ENCODING).or_insert(HeaderValue::from_static("gzip"));
         } else {
-            let encoding = module.compression.parse().map_err(|_| "compression is none".to_owned())?;
+            let encoding = module.compression.parse().map_err(|_| "invalid compression value".to_owned())?;
             headers.entry(header::ACCEPT_ENCODING).or_insert(encoding);
         }
         let body = match &*module.body_file {
@@ -139,7 +139,7 @@ impl<'a> Trip<'a> {
             probe,
             module,
             dialer: Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?,
-            method: method.parse().map_err(|_| format!("{method:?} is no method"))?,
+            method: method.parse().map_err(|_| format!("invalid HTTP method {method:?}"))?,
             headers,
             host,
             body,
@@ -172,14 +172,19 @@ impl<'a> Trip<'a> {
             }
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
             let shown = own.map_or_else(|| format!("{host}{port}"), str::to_owned);
-            headers
-                .insert(header::HOST, shown.parse().map_err(|_| "the host's name can't be sent".to_owned())?);
+            headers.insert(
+                header::HOST,
+                shown.parse().map_err(|_| "the host name is not a valid header value".to_owned())?,
+            );
             let cookies = self.cookies.iter().filter(|(of, ..)| of == host);
             let cookies: Vec<String> = cookies.map(|(_, name, value)| format!("{name}={value}")).collect();
             if !cookies.is_empty() {
                 headers.insert(
                     header::COOKIE,
-                    cookies.join("; ").parse().map_err(|_| "a cookie can't be sent".to_owned())?,
+                    cookies
+                        .join("; ")
+                        .parse()
+                        .map_err(|_| "a cookie is not a valid header value".to_owned())?,
                 );
             }
         }
@@ -237,7 +242,8 @@ fn login(module: &Http) -> Result<Option<HeaderValue>, String> {
             token => format!("Bearer {token}"),
         }
     };
-    let mut value: HeaderValue = text.parse().map_err(|_| "the credentials can't be sent".to_owned())?;
+    let mut value: HeaderValue =
+        text.parse().map_err(|_| "the credentials are not a valid header value".to_owned())?;
     value.set_sensitive(true);
     Ok(Some(value))
 }
@@ -286,7 +292,7 @@ async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> 
     match &module.valid_http_versions[..] {
         [] => Ok(()),
         versions if versions.iter().any(|version| version == name) => Ok(()),
-        _ => Err(format!("{name} is not among valid_http_versions")),
+        _ => Err(format!("{name} is not in valid_http_versions")),
     }
 }
 
@@ -294,7 +300,7 @@ async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> 
 async fn counted(response: Response<Incoming>) -> Result<f64, String> {
     let (mut body, mut length) = (response.into_body(), 0.0);
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| format!("the body broke off: {error}"))?;
+        let frame = frame.map_err(|error| format!("failed to read the response body: {error}"))?;
         length += frame.data_ref().map_or(0, Bytes::len) as f64;
     }
     Ok(length)

@@ -43,7 +43,7 @@ async fn ask(
     phases[0] = seconds;
     let start = Instant::now();
     let (socket, is_raw) = socket(address).map_err(|error| {
-        format!("{error}: this needs CAP_NET_RAW, or the group in net.ipv4.ping_group_range")
+        format!("{error}: ICMP probes require CAP_NET_RAW or a group in net.ipv4.ping_group_range")
     })?;
     let told = |error: io::Error| error.to_string();
     if address.is_ipv4() && module.ttl > 0 {
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_of_a_whole_packet_is_zero() {
+    fn checksum_of_complete_packet_is_zero() {
         assert_eq!(checksum(&request(true, 0x1234, 1, b"odd")), 0);
     }
 }

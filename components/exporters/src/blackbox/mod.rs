@@ -56,19 +56,20 @@ impl Exporter for Blackbox {
         let unknown: BTreeSet<&str> =
             modules.filter(|name| !self.config.modules.contains_key(*name)).collect();
         let unknown: Vec<&str> = unknown.into_iter().collect();
-        (!unknown.is_empty())
-            .then(|| format!("targets have modules that config lacks: {}", unknown.join(", ")))
+        (!unknown.is_empty()).then(|| {
+            format!("targets reference modules that are not defined in config: {}", unknown.join(", "))
+        })
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let parameter =
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
-        let module = self.config.modules.get(name).ok_or_else(|| format!("there is no module {name:?}"))?;
+        let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
         if let Some(what) = module.unsupported() {
             return Err(format!("module {name}: {what}"));
         }
-        let target = parameter("target").ok_or("the parameter target is missing")?;
+        let target = parameter("target").ok_or("missing parameter `target`")?;
         let start = Instant::now();
         // The scrape deadline already reserves half a second for the response.
         let way_back = self.arguments.probe_timeout_offset.saturating_sub(Duration::from_millis(500));
@@ -85,8 +86,9 @@ impl Exporter for Blackbox {
             Prober::Grpc => grpc::run(&probe, &module.grpc, out).await,
         };
         let success = f64::from(u8::from(result.is_ok()));
-        out.gauge("probe_success", "Whether the target has answered as it should.").one(success);
-        out.gauge("probe_duration_seconds", "How long the probe took.").one(start.elapsed().as_secs_f64());
+        out.gauge("probe_success", "Whether the probe succeeded.").one(success);
+        out.gauge("probe_duration_seconds", "Duration of the probe in seconds.")
+            .one(start.elapsed().as_secs_f64());
         self.tell(name, target, result.err());
         Ok(())
     }
@@ -105,9 +107,9 @@ impl Blackbox {
         };
         match (trouble, before) {
             (Some(cause), before) if before.as_ref() != Some(&cause) => {
-                tracing::warn!(module, target, "a probe has failed: {cause}");
+                tracing::warn!(module, target, %cause, "probe failed");
             }
-            (None, Some(_)) => tracing::info!(module, target, "the probe succeeds again"),
+            (None, Some(_)) => tracing::info!(module, target, "probe recovered"),
             _ => {}
         }
     }
@@ -125,7 +127,7 @@ impl Probe<'_> {
     /// Runs `work` until the probe's deadline.
     async fn within<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
         let done = tokio::time::timeout_at(self.deadline, work).await;
-        done.unwrap_or_else(|_| Err("no answer in time".to_owned()))
+        done.unwrap_or_else(|_| Err("probe timed out".to_owned()))
     }
 }
 

@@ -31,7 +31,7 @@ pub async fn resolve(
             .find(is_wanted)
             .or(other)
             .copied()
-            .ok_or_else(|| format!("{host} has no address of that family"))
+            .ok_or_else(|| format!("{host} has no address in the preferred IP family"))
     });
     let (family, hash) = match &chosen {
         Ok(IpAddr::V4(address)) => (4.0, hash(&address.octets())),

@@ -24,8 +24,8 @@ async fn ask(
     failed_by_pattern: &mut bool,
     out: &mut Families,
 ) -> Result<(), String> {
-    let (host, port) = probe.target.rsplit_once(':').ok_or("the target needs a port: write host:port")?;
-    let port = port.parse().map_err(|_| format!("{port:?} is no port"))?;
+    let (host, port) = probe.target.rsplit_once(':').ok_or("the target has no port; expected host:port")?;
+    let port = port.parse().map_err(|_| format!("invalid port {port:?}"))?;
     let host = host.trim_matches(['[', ']']);
     let (address, _) =
         place::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;

@@ -59,7 +59,7 @@ fn value(page: &str, name: &str) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn a_website_is_followed_to_its_page() {
+async fn http_probe_follows_redirects() {
     let address = web(&[
         "HTTP/1.1 302 Found\r\nlocation: /there\r\nset-cookie: a=1; Path=/\r\ncontent-length: 0\r\n\r\n",
         "HTTP/1.1 200 OK\r\ncontent-length: 11\r\nlast-modified: Fri, 01 Mar 2024 12:00:00 GMT\r\n\r\nhello world",
@@ -82,7 +82,7 @@ async fn a_website_is_followed_to_its_page() {
 }
 
 #[tokio::test]
-async fn a_wrong_answer_and_none_fail_the_probe_and_not_the_scrape() {
+async fn bad_or_missing_response_fails_probe_but_not_scrape() {
     let address = web(&["HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nbye"]).await;
     let page = probed("page", &address).await;
     assert_eq!(
@@ -97,7 +97,7 @@ async fn a_wrong_answer_and_none_fail_the_probe_and_not_the_scrape() {
 }
 
 #[tokio::test]
-async fn a_conversation_over_tcp_repeats_what_was_said() {
+async fn tcp_probe_expands_capture_groups() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tokio::spawn(async move {
@@ -114,7 +114,7 @@ async fn a_conversation_over_tcp_repeats_what_was_said() {
 }
 
 #[test]
-fn each_target_leads_to_a_probe_of_its_own() {
+fn each_target_gets_its_own_scrape_target() {
     let base = Target([("job", "integrations/blackbox"), ("instance", "i")].into_iter().collect());
     let one = "target {\nname = \"shop\"\naddress = \"https://shop\"\nmodule = \"m\"\nlabels = {env = \"a\", job = \"x\"}\n}";
     let list = "targets = [{name = \"shop\", __address__ = \"https://shop\", module = \"m\", env = \"a\"}]";
@@ -129,7 +129,7 @@ fn each_target_leads_to_a_probe_of_its_own() {
 }
 
 #[test]
-fn wrong_modules_are_refused_with_their_name() {
+fn invalid_modules_are_rejected_by_name() {
     for (config, told) in [
         ("modules: {a: {prober: htp}}", "htp"),
         ("modules: {a: {prober: http, http: {methd: GET}}}", "methd"),
@@ -155,7 +155,7 @@ fn keys_without_a_value_are_accepted() {
 }
 
 #[test]
-fn the_inline_configuration_is_a_secret() {
+fn inline_config_is_secret() {
     use syntax::Block as _;
     let source = "config = `modules: {a: {prober: http, http: {bearer_token: hunter2}}}`";
     let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();

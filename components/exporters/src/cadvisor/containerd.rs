@@ -77,21 +77,24 @@ impl Containerd {
             .header("containerd-namespace", &self.namespace)
             .body(Full::new(grpc::frame(&asked.encode_to_vec())))
             .map_err(|error| failed(&error))?;
-        let answer =
-            async {
-                let response = self.client.send(request).await.map_err(|error| failed(&error))?;
-                let code = grpc::status_code(response.headers());
-                let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
-                let body = body.map_err(|error| failed(&error))?;
-                let code = code.or_else(|| body.trailers().and_then(grpc::status_code));
-                match code {
-                    Some(0) => Ok(grpc::uncompressed_message(&body.to_bytes())
-                        .and_then(|message| M::decode(message).ok())),
-                    Some(NOT_FOUND) => Ok(None),
-                    code => Err(failed(&format_args!("{method} fails with the code {}", code.unwrap_or(2)))),
+        let answer = async {
+            let response = self.client.send(request).await.map_err(|error| failed(&error))?;
+            let code = grpc::status_code(response.headers());
+            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
+            let body = body.map_err(|error| failed(&error))?;
+            let code = code.or_else(|| body.trailers().and_then(grpc::status_code));
+            match code {
+                Some(0) => {
+                    Ok(grpc::uncompressed_message(&body.to_bytes())
+                        .and_then(|message| M::decode(message).ok()))
                 }
-            };
-        let late = || Err(failed(&format_args!("no answer within {PATIENCE:?}")));
+                Some(NOT_FOUND) => Ok(None),
+                code => {
+                    Err(failed(&format_args!("{method} failed with gRPC status code {}", code.unwrap_or(2))))
+                }
+            }
+        };
+        let late = || Err(failed(&format_args!("no response within {PATIENCE:?}")));
         tokio::time::timeout(PATIENCE, answer).await.unwrap_or_else(|_| late())
     }
 }

@@ -22,7 +22,7 @@ impl Tree {
     pub fn at(root: &Path) -> Result<Self, String> {
         let is_unified = root.join("cgroup.controllers").exists();
         if !is_unified && !CONTROLLERS.iter().any(|controller| root.join(controller).exists()) {
-            return Err(format!("{}: no control groups are mounted here", root.display()));
+            return Err(format!("{}: no cgroup hierarchy is mounted at this path", root.display()));
         }
         Ok(Self { root: root.to_owned(), is_unified })
     }

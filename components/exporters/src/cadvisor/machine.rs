@@ -15,7 +15,7 @@ use crate::mounts::{Asked, Mount};
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The file system types that are reported, in addition to those that start with `ext` or `nfs`.
 const KINDS: [&str; 5] = ["btrfs", "overlay", "tmpfs", "xfs", "zfs"];
-const NO_NVM: &str = "Always 0, as in Alloy: persistent memory is not looked at.";
+const NO_NVM: &str = "Always 0, as in Alloy: persistent memory is not inspected.";
 
 pub struct Machine {
     pub places: Places,
@@ -64,11 +64,11 @@ impl Machine {
         let labels: Vec<(&'static str, &str)> =
             self.ids.iter().filter(|(_, id)| !id.is_empty()).map(|(name, id)| (*name, &**id)).collect();
         let facts = [
-            ("machine_cpu_cores", "Logical processors.", cores),
-            ("machine_cpu_physical_cores", "Cores of all processors.", physical),
+            ("machine_cpu_cores", "Number of logical CPUs.", cores),
+            ("machine_cpu_physical_cores", "Number of physical CPU cores.", physical),
             ("machine_cpu_sockets", "Processors.", sockets),
-            ("machine_memory_bytes", "Memory of the machine.", self.memory("MemTotal")),
-            ("machine_swap_bytes", "Swap space of the machine.", self.memory("SwapTotal")),
+            ("machine_memory_bytes", "Total memory of the machine in bytes.", self.memory("MemTotal")),
+            ("machine_swap_bytes", "Total swap space of the machine in bytes.", self.memory("SwapTotal")),
             ("machine_nvm_avg_power_budget_watts", NO_NVM, 0.0),
         ];
         facts.into_iter().for_each(|(name, help, value)| out.gauge(name, help).add(&labels, value));
@@ -85,9 +85,13 @@ impl Machine {
             ("osVersion", system.unwrap_or_default().trim_matches('"')),
         ];
         let versions: Vec<_> = versions.into_iter().filter(|(_, version)| !version.is_empty()).collect();
-        out.gauge("cadvisor_version_info", "What the machine runs; the value is 1.").add(&versions, 1.0);
+        out.gauge(
+            "cadvisor_version_info",
+            "Kernel, OS and Docker versions as labels. The value is always 1.",
+        )
+        .add(&versions, 1.0);
         for name in ["container_scrape_error", "machine_scrape_error"] {
-            out.gauge(name, "Whether metrics are missing; then there is no answer at all.").one(0.0);
+            out.gauge(name, "Always 0: a collection error fails the whole scrape.").one(0.0);
         }
     }
 
@@ -166,18 +170,18 @@ fn device_of(mount: &Mount) -> String {
 /// (<https://docs.kernel.org/admin-guide/iostats.html>).
 pub const COLUMNS: [(&str, &str, Kind, f64); 11] = [
     ("container_fs_reads_total", "Reads.", Kind::Counter, 1.0),
-    ("container_fs_reads_merged_total", "Reads that were joined with others.", Kind::Counter, 1.0),
-    ("container_fs_sector_reads_total", "Sectors that were read.", Kind::Counter, 1.0),
-    ("container_fs_read_seconds_total", "Seconds that reads took.", Kind::Counter, 1e-3),
+    ("container_fs_reads_merged_total", "Total number of merged reads.", Kind::Counter, 1.0),
+    ("container_fs_sector_reads_total", "Total number of sectors read.", Kind::Counter, 1.0),
+    ("container_fs_read_seconds_total", "Total time spent reading, in seconds.", Kind::Counter, 1e-3),
     ("container_fs_writes_total", "Writes.", Kind::Counter, 1.0),
-    ("container_fs_writes_merged_total", "Writes that were joined with others.", Kind::Counter, 1.0),
-    ("container_fs_sector_writes_total", "Sectors that were written.", Kind::Counter, 1.0),
-    ("container_fs_write_seconds_total", "Seconds that writes took.", Kind::Counter, 1e-3),
-    ("container_fs_io_current", "Reads and writes under way.", Kind::Gauge, 1.0),
-    ("container_fs_io_time_seconds_total", "Seconds with something to do.", Kind::Counter, 1e-3),
+    ("container_fs_writes_merged_total", "Total number of merged writes.", Kind::Counter, 1.0),
+    ("container_fs_sector_writes_total", "Total number of sectors written.", Kind::Counter, 1.0),
+    ("container_fs_write_seconds_total", "Total time spent writing, in seconds.", Kind::Counter, 1e-3),
+    ("container_fs_io_current", "Number of I/O operations in progress.", Kind::Gauge, 1.0),
+    ("container_fs_io_time_seconds_total", "Total time spent on I/O, in seconds.", Kind::Counter, 1e-3),
     (
         "container_fs_io_time_weighted_seconds_total",
-        "Seconds that reads and writes have waited, all together.",
+        "Total weighted I/O time in seconds.",
         Kind::Counter,
         1e-3,
     ),

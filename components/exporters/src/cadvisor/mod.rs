@@ -122,7 +122,7 @@ impl Arguments {
             let unknown = names.iter().find(|name| !KINDS.iter().any(|(kind, _)| kind == name));
             if let Some(name) = unknown {
                 let known = KINDS.map(|(kind, _)| kind).join(", ");
-                return Err(format!("{argument}: {name:?} is no kind of metrics; there are {known}"));
+                return Err(format!("{argument}: unknown metric group {name:?}; expected one of {known}"));
             }
         }
         Ok(())
@@ -207,13 +207,14 @@ impl Exporter for Cadvisor {
         let missing: Vec<&str> = KINDS[SUPPORTED..].iter().map(|(kind, _)| *kind).collect();
         let asked = self.arguments.enabled_metrics.iter().filter(|name| missing.contains(&&***name));
         let asked: Vec<&str> = asked.map(|name| &**name).collect();
-        (!asked.is_empty())
-            .then(|| format!("not supported: {}; the other metrics are shown", asked.join(", ")))
+        (!asked.is_empty()).then(|| {
+            format!("unsupported metric groups: {}; the other groups are collected", asked.join(", "))
+        })
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let tree = Tree::at(&self.machine.places.groups)?;
-        let names = tree.names().map_err(|error| format!("control groups can't be listed: {error}"))?;
+        let names = tree.names().map_err(|error| format!("failed to list cgroups: {error}"))?;
         let known = self.runtimes.look(&names, scrape).await;
         let docker = self.runtimes.docker_version();
         let shown = Shown {
@@ -224,8 +225,9 @@ impl Exporter for Cadvisor {
         };
         let work = tokio::task::spawn_blocking(move || shown.page(&tree, &names, &known, &docker));
         let families = tokio::time::timeout_at(scrape.deadline.into(), work).await;
-        *out =
-            families.map_err(|_| "the kernel does not answer in time")?.map_err(|error| error.to_string())?;
+        *out = families
+            .map_err(|_| "timed out reading cgroup statistics")?
+            .map_err(|error| error.to_string())?;
         component::exporter::build_info("cadvisor", out);
         Ok(())
     }

@@ -143,8 +143,8 @@ impl Runtimes {
         let (has_docker, has_containerd) = (self.has_docker(), self.containerd.exists());
         if !has_docker && !has_containerd {
             return Err(
-                "containers stay without names, as the sockets of Docker and containerd are missing: \
-                        give docker_host or containerd_host, or mount them"
+                "cannot resolve container names because the Docker and containerd sockets are missing; \
+                 set docker_host or containerd_host, or mount the sockets"
                     .to_owned(),
             );
         }

@@ -37,7 +37,7 @@ fn assert_has(page: &str, lines: &[&str]) {
 const ID: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 #[test]
-fn groups_of_version_2_are_shown() {
+fn cgroup_v2_metrics_are_exposed() {
     let group =
         "groups/system.slice/docker-0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef.scope";
     let files: Vec<(String, &str)> = [
@@ -87,7 +87,7 @@ fn groups_of_version_2_are_shown() {
 }
 
 #[test]
-fn only_what_is_asked_for_is_shown() {
+fn only_selected_cgroups_and_metrics_are_exposed() {
     let files = [
         ("groups/cpuacct/cpuacct.stat", "user 100\nsystem 50\n"),
         ("groups/cpuacct/a/cpuacct.stat", "user 300\nsystem 50\n"),
@@ -112,7 +112,7 @@ fn only_what_is_asked_for_is_shown() {
 }
 
 #[test]
-fn a_list_of_what_is_disabled_replaces_the_usual_one() {
+fn disabled_metrics_replaces_the_default_list() {
     let kinds = |text| {
         syntax::decode_str::<Arguments>(text, &syntax::Scope::new()).map(|arguments| arguments.kinds())
     };
@@ -120,6 +120,6 @@ fn a_list_of_what_is_disabled_replaces_the_usual_one() {
     let own = kinds("disabled_metrics = [\"cpu\"]").unwrap();
     assert!(own.has("tcp") && !own.has("cpu"));
     let error = kinds("enabled_metrics = [\"cpus\"]").unwrap_err().to_string();
-    assert!(error.contains("\"cpus\" is no kind of metrics"), "{error}");
+    assert!(error.contains("unknown metric group \"cpus\""), "{error}");
     assert!(Tree::at(Path::new("/nowhere")).is_err());
 }

@@ -75,12 +75,12 @@ impl Reader<'_> {
 
     fn times(&self, page: &mut Page<'_>) {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as f64;
-        page.gauge("container_last_seen", "When it was seen last, as a Unix time.", now);
+        page.gauge("container_last_seen", "Unix time at which the container was last seen.", now);
         let made = self.container.and_then(|container| container.created);
         let start = made.unwrap_or_else(|| self.oldest().min(now).max(self.machine.boot)).floor();
-        page.gauge("container_start_time_seconds", "When it was made, as a Unix time.", start);
+        page.gauge("container_start_time_seconds", "Unix time at which the container was created.", start);
         let is_healthy = self.container.is_some_and(|container| container.is_healthy);
-        let help = "Whether it has a health check that succeeds.";
+        let help = "Whether the container has a passing health check.";
         page.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
     }
 
@@ -116,10 +116,14 @@ impl Reader<'_> {
         } else {
             (number("cpu", "cpu.shares"), self.quota())
         };
-        page.gauge("container_spec_cpu_period", "Microseconds after which it may run again.", period);
-        page.gauge("container_spec_cpu_shares", "Its share of the processors, against others.", shares);
+        page.gauge("container_spec_cpu_period", "CPU period of the container in microseconds.", period);
+        page.gauge("container_spec_cpu_shares", "CPU shares of the container.", shares);
         if quota > 0.0 {
-            page.gauge("container_spec_cpu_quota", "Microseconds that it may run in each period.", quota);
+            page.gauge(
+                "container_spec_cpu_quota",
+                "CPU quota of the container in microseconds per period.",
+                quota,
+            );
         }
     }
 
@@ -135,13 +139,9 @@ impl Reader<'_> {
             }
         };
         let limits = [
-            ("container_spec_memory_limit_bytes", "Memory that it may use; 0 without a limit.", limit),
-            (
-                "container_spec_memory_swap_limit_bytes",
-                "Swap space that it may use; 0 without a limit.",
-                swap,
-            ),
-            ("container_spec_memory_reservation_limit_bytes", "Memory that is kept for it.", reserved),
+            ("container_spec_memory_limit_bytes", "Memory limit in bytes, or 0 if unlimited.", limit),
+            ("container_spec_memory_swap_limit_bytes", "Swap limit in bytes, or 0 if unlimited.", swap),
+            ("container_spec_memory_reservation_limit_bytes", "Memory reservation in bytes.", reserved),
         ];
         for (name, help, value) in limits {
             page.gauge(name, help, if value > MAX_LIMIT { 0.0 } else { value });
@@ -170,8 +170,8 @@ impl Reader<'_> {
             let total = self.group.number("cpuacct", "cpuacct.usage").unwrap_or_default() / 1e9;
             (modes.of("user") / TICKS, modes.of("system") / TICKS, total, stat.of("throttled_time") / 1e9)
         };
-        page.counter("container_cpu_user_seconds_total", "Seconds that it ran in its own code.", user);
-        page.counter("container_cpu_system_seconds_total", "Seconds that it ran in the kernel.", system);
+        page.counter("container_cpu_user_seconds_total", "Total user CPU time in seconds.", user);
+        page.counter("container_cpu_system_seconds_total", "Total system CPU time in seconds.", system);
         let each =
             if self.kinds.has("percpu") { self.group.text("cpuacct", "cpuacct.usage_percpu") } else { None };
         let each: Vec<f64> = each
@@ -180,7 +180,7 @@ impl Reader<'_> {
             .filter_map(|word| word.parse().ok())
             .collect();
         let mut usage = |processor: &str, seconds: f64| {
-            let (name, help) = ("container_cpu_usage_seconds_total", "Seconds that it ran.");
+            let (name, help) = ("container_cpu_usage_seconds_total", "Total CPU time in seconds.");
             if seconds > 0.0 {
                 page.add(name, help, Kind::Counter, &[("cpu", processor)], seconds);
             }
@@ -191,15 +191,19 @@ impl Reader<'_> {
         each.iter().enumerate().for_each(|(at, nanos)| usage(&format!("cpu{at:02}"), nanos / 1e9));
         if self.quota().0 > 0.0 {
             let (periods, late) = (stat.of("nr_periods"), stat.of("nr_throttled"));
-            page.counter("container_cpu_cfs_periods_total", "Periods in which it ran.", periods);
+            page.counter(
+                "container_cpu_cfs_periods_total",
+                "Total number of elapsed enforcement periods.",
+                periods,
+            );
             page.counter(
                 "container_cpu_cfs_throttled_periods_total",
-                "Periods in which it had to stop.",
+                "Total number of throttled periods.",
                 late,
             );
             page.counter(
                 "container_cpu_cfs_throttled_seconds_total",
-                "Seconds that it had to stop.",
+                "Total time throttled, in seconds.",
                 throttled,
             );
         }
@@ -213,34 +217,38 @@ impl Reader<'_> {
         let gauges = [
             (
                 "container_memory_usage_bytes",
-                "Memory that it uses, with all that could be freed.",
+                "Memory usage in bytes, including reclaimable memory.",
                 used.usage,
             ),
-            ("container_memory_working_set_bytes", "Memory that it uses and has touched of late.", working),
-            ("container_memory_rss", "Memory of its processes, without files.", used.rss),
-            ("container_memory_cache", "Memory with what files say.", used.cache),
-            ("container_memory_mapped_file", "Memory with files that are mapped.", used.mapped),
-            ("container_memory_swap", "Swap space that it uses.", used.swap),
-            ("container_memory_kernel_usage", "Memory that the kernel uses for it.", used.kernel),
-            ("container_memory_total_active_file_bytes", "Memory with files, used of late.", used.active),
+            ("container_memory_working_set_bytes", "Working set size in bytes.", working),
+            ("container_memory_rss", "Anonymous memory (RSS) in bytes.", used.rss),
+            ("container_memory_cache", "Page cache memory in bytes.", used.cache),
+            ("container_memory_mapped_file", "Size of memory-mapped files in bytes.", used.mapped),
+            ("container_memory_swap", "Swap usage in bytes.", used.swap),
+            ("container_memory_kernel_usage", "Kernel memory usage in bytes.", used.kernel),
+            ("container_memory_total_active_file_bytes", "Active file-backed memory in bytes.", used.active),
             (
                 "container_memory_total_inactive_file_bytes",
-                "Memory with files, not used of late.",
+                "Inactive file-backed memory in bytes.",
                 used.inactive,
             ),
         ];
         gauges.into_iter().for_each(|(name, help, value)| page.gauge(name, help, value));
         let most = number(if self.is_unified() { "memory.peak" } else { "memory.max_usage_in_bytes" });
         if let Some(most) = most {
-            page.gauge("container_memory_max_usage_bytes", "The most memory that it has used.", most);
+            page.gauge("container_memory_max_usage_bytes", "Peak memory usage in bytes.", most);
         }
         let events = || self.group.fields("memory", "memory.events").map(|events| events.of("max"));
         if let Some(failed) = number("memory.failcnt").or_else(events) {
-            page.counter("container_memory_failcnt", "How often it has met its limit.", failed);
+            page.counter(
+                "container_memory_failcnt",
+                "Number of times memory usage reached the limit.",
+                failed,
+            );
         }
         for kind in ["pgfault", "pgmajfault"] {
             for scope in ["container", "hierarchy"] {
-                let (name, help) = ("container_memory_failures_total", "Pages that were not there.");
+                let (name, help) = ("container_memory_failures_total", "Total number of page faults.");
                 let labels = [("failure_type", kind), ("scope", scope)];
                 page.add(name, help, Kind::Counter, &labels, stat.of(kind));
             }
@@ -251,7 +259,7 @@ impl Reader<'_> {
     fn killed(&self, page: &mut Page<'_>) {
         let file = if self.is_unified() { "memory.events" } else { "memory.oom_control" };
         if let Some(events) = self.group.fields("memory", file) {
-            let help = "Processes that were killed as it had no memory left.";
+            let help = "Total number of processes killed by the OOM killer.";
             page.counter("container_oom_events_total", help, events.of("oom_kill"));
         }
     }
@@ -292,9 +300,17 @@ impl Reader<'_> {
                 let total = line.split_once("total=").and_then(|(_, total)| total.parse::<f64>().ok());
                 let seconds = total.unwrap_or_default() / 1e6;
                 if line.starts_with("some") {
-                    page.counter(waiting, "Seconds that some processes have waited for it.", seconds);
+                    page.counter(
+                        waiting,
+                        "Total time in seconds that some tasks were stalled on the resource.",
+                        seconds,
+                    );
                 } else {
-                    page.counter(stalled, "Seconds that all processes have waited for it.", seconds);
+                    page.counter(
+                        stalled,
+                        "Total time in seconds that all tasks were stalled on the resource.",
+                        seconds,
+                    );
                 }
             }
         }
@@ -305,10 +321,12 @@ impl Reader<'_> {
         let mut add = |name, help, device: &str, value: f64| {
             page.add(name, help, Kind::Gauge, &[("device", device)], value);
         };
-        let (usage, usage_help) = ("container_fs_usage_bytes", "Bytes that are used.");
-        let (limit, limit_help) = ("container_fs_limit_bytes", "Bytes that could be used.");
-        let (files, files_help) =
-            ("container_fs_inodes_total", "Files that there can be, or are in a container.");
+        let (usage, usage_help) = ("container_fs_usage_bytes", "Bytes used on the file system.");
+        let (limit, limit_help) = ("container_fs_limit_bytes", "Capacity of the file system in bytes.");
+        let (files, files_help) = (
+            "container_fs_inodes_total",
+            "Inode capacity of the file system, or inodes used by a container.",
+        );
         if self.group.is_root() {
             for found in self.machine.filesystems() {
                 let (state, device) = (found.state, &found.device);
@@ -316,12 +334,7 @@ impl Reader<'_> {
                 add(usage, usage_help, device, size(state.f_blocks.saturating_sub(state.f_bfree)));
                 add(limit, limit_help, device, size(state.f_blocks));
                 add(files, files_help, device, state.f_files as f64);
-                add(
-                    "container_fs_inodes_free",
-                    "Files that there can still be.",
-                    device,
-                    state.f_ffree as f64,
-                );
+                add("container_fs_inodes_free", "Number of free inodes.", device, state.f_ffree as f64);
             }
             return;
         }
@@ -357,11 +370,11 @@ impl Reader<'_> {
             let labels = [("device", &*device)];
             match (transfer.is_bytes, &*transfer.operation) {
                 (true, "Read") => {
-                    let (name, help) = ("container_fs_reads_bytes_total", "Bytes that were read.");
+                    let (name, help) = ("container_fs_reads_bytes_total", "Total bytes read.");
                     page.add(name, help, Kind::Counter, &labels, transfer.value);
                 }
                 (true, "Write") => {
-                    let (name, help) = ("container_fs_writes_bytes_total", "Bytes that were written.");
+                    let (name, help) = ("container_fs_writes_bytes_total", "Total bytes written.");
                     page.add(name, help, Kind::Counter, &labels, transfer.value);
                 }
                 // For the root cgroup, these series were already written from the disk statistics.
@@ -380,8 +393,10 @@ impl Reader<'_> {
                     ("minor", minor),
                     ("operation", &transfer.operation),
                 ];
-                let (name, help) =
-                    ("container_blkio_device_usage_total", "Bytes that went to and from a disk.");
+                let (name, help) = (
+                    "container_blkio_device_usage_total",
+                    "Total bytes transferred to and from the block device.",
+                );
                 page.add(name, help, Kind::Counter, &labels, transfer.value);
             }
         }
@@ -444,14 +459,18 @@ impl Reader<'_> {
     fn network(&self, page: &mut Page<'_>) {
         /// The column index, metric name and help text.
         const COLUMNS: [(usize, &str, &str); 8] = [
-            (0, "container_network_receive_bytes_total", "Bytes that were received."),
-            (1, "container_network_receive_packets_total", "Packets that were received."),
-            (2, "container_network_receive_errors_total", "Packets that were received with errors."),
-            (3, "container_network_receive_packets_dropped_total", "Packets that were received and dropped."),
-            (8, "container_network_transmit_bytes_total", "Bytes that were sent."),
-            (9, "container_network_transmit_packets_total", "Packets that were sent."),
-            (10, "container_network_transmit_errors_total", "Packets that could not be sent."),
-            (11, "container_network_transmit_packets_dropped_total", "Packets that were dropped, not sent."),
+            (0, "container_network_receive_bytes_total", "Total bytes received."),
+            (1, "container_network_receive_packets_total", "Total packets received."),
+            (2, "container_network_receive_errors_total", "Total receive errors."),
+            (3, "container_network_receive_packets_dropped_total", "Total packets dropped while receiving."),
+            (8, "container_network_transmit_bytes_total", "Total bytes transmitted."),
+            (9, "container_network_transmit_packets_total", "Total packets transmitted."),
+            (10, "container_network_transmit_errors_total", "Total transmit errors."),
+            (
+                11,
+                "container_network_transmit_packets_dropped_total",
+                "Total packets dropped while transmitting.",
+            ),
         ];
         /// Prefixes of loopback and virtual interfaces, which are skipped.
         const PASSING: [&str; 4] = ["lo", "veth", "docker", "nerdctl"];
@@ -506,7 +525,7 @@ impl Reader<'_> {
             for (state, value) in states {
                 page.add(
                     name,
-                    "Sockets, and what waits in them.",
+                    "UDP socket, queue and drop statistics.",
                     Kind::Gauge,
                     &[("udp_state", state)],
                     value,
@@ -527,14 +546,14 @@ impl Reader<'_> {
             }
         }
         page.gauge("container_processes", "Processes.", processes.len() as f64);
-        page.gauge("container_file_descriptors", "Files that are open.", files);
-        page.gauge("container_sockets", "Sockets that are open.", sockets);
+        page.gauge("container_file_descriptors", "Number of open file descriptors.", files);
+        page.gauge("container_sockets", "Number of open sockets.", sockets);
         let number =
             |file| self.group.number("pids", file).filter(|number| number.is_finite()).unwrap_or_default();
         page.gauge("container_threads", "Threads.", number("pids.current"));
         page.gauge(
             "container_threads_max",
-            "Threads that there may be; 0 without a limit.",
+            "Maximum number of threads, or 0 if unlimited.",
             number("pids.max"),
         );
         let pid = self.container.map(|container| container.pid).filter(|pid| *pid != 0);
@@ -545,7 +564,7 @@ impl Reader<'_> {
             limits.iter().flat_map(|text| text.lines()).find_map(|line| line.strip_prefix("Max open files"));
         if let Some(soft) = limit.and_then(|line| line.split_whitespace().next()) {
             let labels = [("ulimit", "max_open_files")];
-            let help = "Limits of its first process; -1 for none.";
+            let help = "Soft ulimits of the container's root process, or -1 if unlimited.";
             page.add("container_ulimits_soft", help, Kind::Gauge, &labels, soft.parse().unwrap_or(-1.0));
         }
     }

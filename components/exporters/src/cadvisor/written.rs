@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_count_once_and_links_lead_nowhere() {
+    fn hard_links_count_once_and_symlinks_are_not_followed() {
         let folder = tempfile::tempdir().unwrap();
         let inside = folder.path().join("a/b");
         fs::create_dir_all(&inside).unwrap();

@@ -188,7 +188,7 @@ impl Arguments {
         };
         let discoveries = self.discovery.iter().map(|block| {
             let service = Service::find(&block.kind)
-                .ok_or_else(|| format!("discovery type {:?} is no namespace that is known", block.kind))?;
+                .ok_or_else(|| format!("discovery type {:?} is not a known namespace", block.kind))?;
             let tags = tags(&service.namespace);
             let mut search = Vec::new();
             for (name, pattern) in &block.search_tags {
@@ -227,7 +227,7 @@ impl Arguments {
 impl Where {
     fn job(&self, namespace: String, source: Source, keeps_time: bool) -> Result<Job, String> {
         if self.regions.is_empty() || self.metric.is_empty() {
-            return Err(format!("{namespace}: regions and metric must have one each at least"));
+            return Err(format!("{namespace}: at least one region and one metric are required"));
         }
         let or = |given: Duration, other: Duration| if given.is_zero() { other } else { given };
         let metric = |metric: &Metric| {

@@ -104,20 +104,32 @@ impl Aws {
                 continue;
             }
             let labels = [("api_name", *action)];
-            out.more("yace_cloudwatch_requests_total", "Calls of CloudWatch.", Kind::Counter)
-                .add(&labels, *asked);
+            out.more(
+                "yace_cloudwatch_requests_total",
+                "Total number of CloudWatch API requests.",
+                Kind::Counter,
+            )
+            .add(&labels, *asked);
             if *failed > 0.0 {
-                out.more("yace_cloudwatch_request_errors", "Calls that failed.", Kind::Counter)
-                    .add(&labels, *failed);
+                out.more(
+                    "yace_cloudwatch_request_errors",
+                    "Total number of failed CloudWatch API requests.",
+                    Kind::Counter,
+                )
+                .add(&labels, *failed);
             }
         }
         for (name, asked) in others {
-            out.counter(format!("yace_cloudwatch_{name}_requests_total"), "Calls of this API.").one(asked);
+            out.counter(
+                format!("yace_cloudwatch_{name}_requests_total"),
+                "Total number of requests to this API.",
+            )
+            .one(asked);
         }
         let billed = self.billed.load(Ordering::Relaxed) as f64;
         out.counter(
             "yace_cloudwatch_getmetricdata_metrics_requested_total",
-            "Metrics asked for by GetMetricData, which is what AWS bills.",
+            "Total number of metrics requested from GetMetricData, which AWS bills for.",
         )
         .one(billed);
     }
@@ -176,7 +188,7 @@ impl Aws {
                 }
             }
         }
-        Err(format!("{action}: no answer"))
+        Err(format!("{action}: no response"))
     }
 
     /// Calls an action of an API with form-encoded requests and XML responses.
@@ -247,7 +259,7 @@ impl Aws {
         }
         let mut place = Place { region: self.sts_region.clone(), role: role.clone() };
         let answer = self.form(Api::Sts, &place, "GetCallerIdentity", "").await?;
-        let id = element(&answer, "Account").ok_or("GetCallerIdentity: the answer names no account")?;
+        let id = element(&answer, "Account").ok_or("GetCallerIdentity: the response contains no account")?;
         if !place.region.starts_with("cn-") {
             place.region = "us-east-1".to_owned(); // IAM's signing region
         }

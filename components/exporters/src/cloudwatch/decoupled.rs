@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_owner_serves_the_previous_result_during_its_first_query() {
+    async fn new_owner_serves_previous_result_during_first_query() {
         let network = Network::new();
         let first = join(&network, 1).await;
         let owner = Node::start(Some(first.clone()), Duration::from_secs(1));

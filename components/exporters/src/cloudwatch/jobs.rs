@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_begins_with_a_period() {
+    fn window_is_aligned_to_the_period() {
         let seconds = Duration::from_secs;
         let window = Window { period: seconds(300), delay: seconds(60), length: seconds(600) };
         assert_eq!(window.around(UNIX_EPOCH + seconds(3_599)), (2_640, 3_240));

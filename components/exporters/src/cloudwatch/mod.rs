@@ -105,7 +105,7 @@ impl CloudWatch {
         }
         let run = async |(job, place): (&Job, Place)| {
             let found = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &place)).await;
-            found.unwrap_or_else(|_| Err("no answer in time".to_owned())).unwrap_or_else(|error| {
+            found.unwrap_or_else(|_| Err("job timed out".to_owned())).unwrap_or_else(|error| {
                 let trouble = format!("{} in {}: {error}", job.namespace, place.region);
                 self.aws.troubles.lock().push(trouble);
                 Vec::new()

@@ -24,7 +24,7 @@ pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
             }
         }
         let place = *places.entry(name.clone()).or_insert_with(|| {
-            out.family(name, "As in CloudWatch.", Kind::Gauge);
+            out.family(name, "Metric imported from CloudWatch.", Kind::Gauge);
             out.0.len() - 1
         });
         if seen.insert((place, labels.clone(), series.time)) {
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metrics_are_called_as_by_the_reference_exporter() {
+    fn metric_names_match_the_reference_exporter() {
         for (namespace, name, statistic, expected) in [
             ("AWS/EC2", "CPUUtilization", "Average", "aws_ec2_cpuutilization_average"),
             ("AWS/ElastiCache", "CPUUtilization", "p99.9", "aws_elasticache_cpuutilization_p99_9"),

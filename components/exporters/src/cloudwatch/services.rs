@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn all_services_can_be_read() {
+    fn all_services_parse() {
         for row in SERVICES.lines().skip(1) {
             let columns: Vec<&str> = row.split('\t').collect();
             let service = Service::find(columns[0]).unwrap();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn metrics_find_their_resource() {
+    fn metrics_map_to_their_resource() {
         let service = Service::find("AWS/ApplicationELB").unwrap();
         let balancer = "arn:aws:elasticloadbalancing:eu:1:loadbalancer/app/web/5";
         let group = "arn:aws:elasticloadbalancing:eu:1:targetgroup/g/7";
@@ -195,12 +195,12 @@ mod tests {
         let owners = Owners::new(&service, &resources);
         assert_eq!(owner(&owners, &[("LoadBalancer", "app/web/5")]), balancer);
         assert_eq!(owner(&owners, &[("TargetGroup", "targetgroup/g/7"), ("LoadBalancer", "x")]), group);
-        assert_eq!(owner(&owners, &[("LoadBalancer", "app/other/5")]), "Other");
-        assert_eq!(owner(&owners, &[]), "Nobody");
+        assert_eq!(owner(&owners, &[("LoadBalancer", "app/other/5")]), "Undiscovered");
+        assert_eq!(owner(&owners, &[]), "WholeService");
     }
 
     #[test]
-    fn names_that_differ_are_mended() {
+    fn dimension_values_are_normalized_to_match_arns() {
         let service = Service::find("AWS/AmazonMQ").unwrap();
         let resources = resources(&["arn:aws:mq:eu:1:broker:orders:b-1"]);
         assert_eq!(owner(&Owners::new(&service, &resources), &[("Broker", "orders-2")]), resources[0].arn);

@@ -134,14 +134,17 @@ impl Exporter for Elasticsearch {
                 *counts
             };
             let up = f64::from(u8::from(answer.is_ok()));
-            out.gauge(format!("elasticsearch_{part}_up"), "Whether it was answered.").one(up);
-            out.counter(format!("elasticsearch_{part}_total_scrapes"), "How often it was asked for.")
+            out.gauge(format!("elasticsearch_{part}_up"), "Whether the last request succeeded.").one(up);
+            out.counter(format!("elasticsearch_{part}_total_scrapes"), "Total number of requests.")
                 .one(asked);
-            out.counter(format!("elasticsearch_{part}_json_parse_failures"), "Answers that were no JSON.")
-                .one(unread);
+            out.counter(
+                format!("elasticsearch_{part}_json_parse_failures"),
+                "Number of responses that were not valid JSON.",
+            )
+            .one(unread);
             match answer {
                 Ok(answer) => show(&answer, cluster, out),
-                Err(error) => out.trouble(format!("Elasticsearch does not tell of {part}: {error}")),
+                Err(error) => out.trouble(format!("failed to fetch {part} from Elasticsearch: {error}")),
             }
         }
         component::exporter::build_info("elasticsearch_exporter", out);

@@ -31,21 +31,28 @@ fn columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>,
 
 /// Adds a sample. The help text names the response field, which the Elasticsearch manual documents.
 fn add(name: impl Into<Word>, kind: Kind, path: &str, labels: &Labels<'_>, value: f64, out: &mut Families) {
-    out.more(name, format!("{path} of the answer."), kind).add(labels, value);
+    out.more(name, format!("Value of {path} in the API response."), kind).add(labels, value);
 }
 
 pub fn info(info: Option<&Value>, url: &str, out: &mut Families) {
     let labels = vec![("url", url)];
     let up = f64::from(u8::from(info.is_some()));
-    out.gauge("elasticsearch_clusterinfo_up", "Whether the cluster tells its version.").add(&labels, up);
+    out.gauge("elasticsearch_clusterinfo_up", "Whether the cluster information was retrieved.")
+        .add(&labels, up);
     let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as f64;
     let Some(info) = info else {
-        out.gauge("elasticsearch_clusterinfo_last_retrieval_failure_ts", "When it did not, as a Unix time.")
-            .add(&labels, now);
+        out.gauge(
+            "elasticsearch_clusterinfo_last_retrieval_failure_ts",
+            "Unix time of the last failed retrieval.",
+        )
+        .add(&labels, now);
         return;
     };
-    out.gauge("elasticsearch_clusterinfo_last_retrieval_success_ts", "When it did, as a Unix time.")
-        .add(&labels, now);
+    out.gauge(
+        "elasticsearch_clusterinfo_last_retrieval_success_ts",
+        "Unix time of the last successful retrieval.",
+    )
+    .add(&labels, now);
     let version = &info["version"];
     let labels = [
         ("cluster", text(info, "cluster_name")),
@@ -56,8 +63,11 @@ pub fn info(info: Option<&Value>, url: &str, out: &mut Families) {
         ("lucene_version", text(version, "lucene_version")),
     ];
     // The reference exporter never sets this gauge, so it is 0.
-    out.gauge("elasticsearch_clusterinfo_version_info", "Which version runs; the value is 0.")
-        .add(&labels, 0.0);
+    out.gauge(
+        "elasticsearch_clusterinfo_version_info",
+        "Version information as labels. The value is always 0.",
+    )
+    .add(&labels, 0.0);
 }
 
 pub fn health(health: &Value, _: &str, out: &mut Families) {
@@ -262,7 +272,7 @@ pub fn cluster_settings(settings: &Value, _: &str, out: &mut Families) {
     let prefix = "elasticsearch_clustersettings_stats";
     let help = "Which shards may be allocated: 0 for all, 1 for primaries, 2 for new primaries, 3 for none.";
     out.gauge(format!("{prefix}_shard_allocation_enabled"), help).one(mode as f64);
-    out.gauge(format!("{prefix}_max_shards_per_node"), "Shards that a node may have.")
+    out.gauge(format!("{prefix}_max_shards_per_node"), "Maximum number of shards per node.")
         .one(most.unwrap_or_default());
 }
 
@@ -289,7 +299,7 @@ pub fn indices_settings(indices: &Value, _: &str, out: &mut Families) {
         let name = "elasticsearch_indices_settings_total_fields";
         add(name, Kind::Gauge, "mapping.total_fields.limit", &labels, limit.unwrap_or(USUAL_FIELDS), out);
     }
-    let help = "Indices that are read-only, as a disk is full.";
+    let help = "Number of indices that are read-only because a disk is full.";
     out.gauge("elasticsearch_indices_settings_stats_read_only_indices", help).one(read_only);
 }
 
@@ -313,8 +323,11 @@ pub fn life_cycle(found: &Value, _: &str, out: &mut Families) {
     let stats = &found["stats"];
     columns("slm_stats_", ALL, stats, &Vec::new(), out);
     let time = number(stats, "retention_deletion_time_millis") / 1000.0;
-    out.gauge("elasticsearch_slm_stats_retention_deletion_time_seconds", "Seconds that deletions took.")
-        .one(time);
+    out.gauge(
+        "elasticsearch_slm_stats_retention_deletion_time_seconds",
+        "Time spent on retention deletions, in seconds.",
+    )
+    .one(time);
     for policy in stats["policy_stats"].as_array().into_iter().flatten() {
         columns("slm_stats_", POLICY, policy, &vec![("policy", text(policy, "policy"))], out);
     }

@@ -12,7 +12,7 @@ fn page(show: Show, answer: &Value) -> String {
 }
 
 #[test]
-fn nodes_have_their_roles_as_labels() {
+fn node_roles_become_labels() {
     let node = json!({
         "name": "n1", "host": "h", "roles": ["data", "ingest"], "http": {"current_open": 1},
         "os": {"cpu": {"percent": 7}},
@@ -32,7 +32,7 @@ fn nodes_have_their_roles_as_labels() {
 }
 
 #[test]
-fn settings_count_in_their_order() {
+fn cluster_settings_follow_precedence() {
     let settings = json!({
         "transient": {"cluster.routing.allocation.enable": "none"},
         "persistent": {"cluster": {"routing": {"allocation": {"enable": "primaries"}}}},

@@ -96,17 +96,17 @@ impl Broker {
             self.wire.flush().await?;
             let length = self.wire.read_i32().await?;
             let length = usize::try_from(length).ok().filter(|length| *length <= MAX_ANSWER);
-            let length = length.ok_or_else(|| std::io::Error::other("this is no answer of Kafka's"))?;
+            let length = length.ok_or_else(|| std::io::Error::other("invalid Kafka response length"))?;
             let mut answer = vec![0; length];
             self.wire.read_exact(&mut answer).await?;
             Ok::<_, std::io::Error>(Bytes::from(answer))
         };
         let answer = timeout_at(self.deadline, exchanged).await;
         let mut answer =
-            answer.map_err(|_| self.failed("no answer in time"))?.map_err(|error| self.failed(error))?;
+            answer.map_err(|_| self.failed("request timed out"))?.map_err(|error| self.failed(error))?;
         let read = ResponseHeader::decode(&mut answer, R::Response::header_version(version))
             .and_then(|_| R::Response::decode(&mut answer, version));
-        read.map_err(|error| self.failed(format_args!("its answer can't be read: {error}")))
+        read.map_err(|error| self.failed(format_args!("failed to decode the response: {error}")))
     }
 
     fn encoded<R: Request>(&self, version: i16, question: &R) -> Result<Bytes, String> {
@@ -133,7 +133,10 @@ impl Broker {
         let answer = self.ask(1, &question).await?;
         if answer.error_code != 0 {
             let known: Vec<&str> = answer.mechanisms.iter().map(StrBytes::as_str).collect();
-            return Err(self.failed(format_args!("it takes no {name}, but {}", known.join(", "))));
+            return Err(self.failed(format_args!(
+                "the broker does not support SASL mechanism {name}; it supports {}",
+                known.join(", ")
+            )));
         }
         let Login { user, password, .. } = login;
         if login.mechanism == Mechanism::Plain {
@@ -147,7 +150,7 @@ impl Broker {
         if last.contains(&proven.expected) {
             Ok(())
         } else {
-            Err(self.failed("it does not know the password"))
+            Err(self.failed("the broker's SCRAM signature is invalid"))
         }
     }
 
@@ -155,7 +158,7 @@ impl Broker {
         let question = SaslAuthenticateRequest::default().with_auth_bytes(said.into());
         let answer = self.ask(0, &question).await?;
         if answer.error_code != 0 {
-            let why = answer.error_message.as_ref().map_or("the login fails", StrBytes::as_str);
+            let why = answer.error_message.as_ref().map_or("authentication failed", StrBytes::as_str);
             return Err(self.failed(why));
         }
         Ok(String::from_utf8_lossy(answer.auth_bytes.chunk()).into_owned())

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_is_that_of_the_last_message_read() {
+    fn lag_is_the_age_of_the_last_consumed_message() {
         let place = ("a".to_owned(), 0);
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_time_does_not_count() {
+    fn idle_time_does_not_count_as_lag() {
         let (place, start) = (("a".to_owned(), 0), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut lags = Lags::new(9);

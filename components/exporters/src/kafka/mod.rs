@@ -109,10 +109,10 @@ pub struct Arguments {
 impl Arguments {
     fn check(&self) -> Result<(), String> {
         if self.kafka_uris.is_empty() {
-            return Err("give kafka_uris: [\"broker:9092\"]".to_owned());
+            return Err("kafka_uris must not be empty, for example [\"broker:9092\"]".to_owned());
         }
         if self.instance.is_empty() && self.kafka_uris.len() > 1 {
-            return Err("with several kafka_uris, give instance, which becomes a label".to_owned());
+            return Err("instance is required when kafka_uris has more than one entry".to_owned());
         }
         self.kafka_uris.iter().try_for_each(|uri| crate::host_and_port(uri, 9092).map(drop))?;
         self.filters()?;
@@ -128,7 +128,7 @@ impl Arguments {
             "gssapi" => return Err("sasl_mechanism gssapi is not supported: use scram-sha512".to_owned()),
             other => {
                 return Err(format!(
-                    "sasl_mechanism {other:?} is none of plain, scram-sha256 and scram-sha512"
+                    "unknown sasl_mechanism {other:?}; expected plain, scram-sha256 or scram-sha512"
                 ));
             }
         };
@@ -205,14 +205,15 @@ impl Exporter for Kafka {
     }
 
     fn trouble(&self) -> Option<String> {
-        let what = "use_zookeeper_lag: ZooKeeper is not asked; groups that commit to Kafka are shown";
+        let what =
+            "use_zookeeper_lag is not supported; only groups that commit offsets to Kafka are reported";
         self.arguments.use_zookeeper_lag.then(|| what.to_owned())
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let cluster = self.ask(scrape.deadline.into()).await?;
         for error in &cluster.troubles {
-            out.trouble(format!("a part of Kafka is missing: {error}"));
+            out.trouble(format!("failed to collect some Kafka metrics: {error}"));
         }
         show::show(&cluster, &mut self.lags.lock(), out);
         let labels = self.arguments.kafka_cluster_name.split(',').filter_map(|label| label.split_once('='));

@@ -118,7 +118,7 @@ impl Kafka {
         cluster: &Cluster,
         deadline: Instant,
     ) -> Result<(Vec<(Place, i64, i64)>, BTreeMap<String, Group>, Vec<String>), String> {
-        let port = u16::try_from(broker.port).map_err(|_| format!("{} is no port", broker.port))?;
+        let port = u16::try_from(broker.port).map_err(|_| format!("invalid broker port {}", broker.port))?;
         let mut connection = self.client.connect(broker.host.as_str(), port, deadline).await?;
         let mut offsets = Vec::new();
         let own = |partition: &Partition| partition.leader == Some(broker.node_id.0);
@@ -166,7 +166,7 @@ impl Kafka {
                 .with_topics(Some(topics.collect()));
             let answer = broker.ask(3, &question).await?;
             if let Some(error) = error(answer.error_code) {
-                troubles.push(format!("the group {id} has no offsets: {error}"));
+                troubles.push(format!("failed to fetch the offsets of group {id}: {error}"));
                 continue;
             }
             let offsets = answer.topics.iter().flat_map(|topic| {
@@ -242,7 +242,7 @@ mod tests {
     use super::assigned;
 
     #[test]
-    fn only_assignments_of_consumers_have_partitions() {
+    fn only_consumer_assignments_have_partitions() {
         let of_consumer = b"\0\x01\0\0\0\x01\0\x03tea\0\0\0\x02\0\0\0\0\0\0\0\x07\xff\xff\xff\xff";
         assert_eq!(assigned(of_consumer), Some(vec![("tea".to_owned(), 0), ("tea".to_owned(), 7)]));
         assert_eq!(assigned(br#"{"error":0,"master":"sr-1","version":1}"#), None);

@@ -10,7 +10,7 @@ use super::questions::{Cluster, Place};
 
 pub fn show(cluster: &Cluster, lags: &mut Lags, out: &mut Families) {
     out.gauge("kafka_brokers", "Brokers.").one(cluster.brokers.len() as f64);
-    let family = out.gauge("kafka_broker_info", "Where a broker is; the value is 1.");
+    let family = out.gauge("kafka_broker_info", "Broker ID and address as labels. The value is always 1.");
     for (id, address) in &cluster.brokers {
         family.add(&[("id", &id.to_string()), ("address", address)], 1.0);
     }
@@ -34,24 +34,24 @@ fn partitions(cluster: &Cluster, out: &mut Families) {
         };
         let flag = |is_so| f64::from(u8::from(is_so));
         if let Some(leader) = partition.leader {
-            add("leader", "The broker that leads it.", f64::from(leader));
+            add("leader", "ID of the partition's leader broker.", f64::from(leader));
         }
         if let Some(offset) = partition.newest {
-            add("current_offset", "Where it ends.", offset as f64);
+            add("current_offset", "Newest offset of the partition.", offset as f64);
         }
         if let Some(offset) = partition.oldest {
-            add("oldest_offset", "Where it begins.", offset as f64);
+            add("oldest_offset", "Oldest offset of the partition.", offset as f64);
         }
-        add("replicas", "Its replicas.", partition.replicas.len() as f64);
-        add("in_sync_replica", "Replicas that have all of it.", partition.in_sync as f64);
+        add("replicas", "Number of replicas of the partition.", partition.replicas.len() as f64);
+        add("in_sync_replica", "Number of in-sync replicas of the partition.", partition.in_sync as f64);
         let is_preferred =
             partition.leader.is_some() && partition.leader == partition.replicas.first().copied();
-        add("leader_is_preferred", "Whether the first of its brokers leads it.", flag(is_preferred));
+        add("leader_is_preferred", "Whether the preferred broker is the leader.", flag(is_preferred));
         let lacks = partition.in_sync < partition.replicas.len();
-        add("under_replicated_partition", "Whether replicas lack something.", flag(lacks));
+        add("under_replicated_partition", "Whether the partition is under-replicated.", flag(lacks));
     }
     for (topic, count) in counts {
-        out.more("kafka_topic_partitions", "Partitions of a topic.", Kind::Gauge)
+        out.more("kafka_topic_partitions", "Number of partitions of the topic.", Kind::Gauge)
             .add(&[("topic", topic)], count);
     }
 }
@@ -59,7 +59,7 @@ fn partitions(cluster: &Cluster, out: &mut Families) {
 fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Instant, out: &mut Families) {
     for (name, group) in &cluster.groups {
         let own = ("consumergroup", &**name);
-        out.more("kafka_consumergroup_members", "Members of a group.", Kind::Gauge)
+        out.more("kafka_consumergroup_members", "Number of members of the consumer group.", Kind::Gauge)
             .add(&[own], group.members as f64);
         let mut sums: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
         // Skip the topics for which the group has no committed offset.
@@ -71,7 +71,12 @@ fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Inst
                 out.more(name, help, kind).add(&labels, value);
             };
             let gauge = Kind::Gauge;
-            add("kafka_consumergroup_current_offset", "Up to where it has read.", gauge, *offset as f64);
+            add(
+                "kafka_consumergroup_current_offset",
+                "Committed offset of the consumer group.",
+                gauge,
+                *offset as f64,
+            );
             let sum = sums.entry(topic).or_default();
             sum.0 += offset;
             let Some(end) = ends.get(place) else { continue };
@@ -79,17 +84,17 @@ fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Inst
             sum.1 += behind.max(0);
             add(
                 "kafka_consumergroup_uncommitted_offsets",
-                "Messages that it has not read.",
+                "Number of messages that the consumer group has not committed.",
                 gauge,
                 behind as f64,
             );
             if let Some(lag) = lags.of(place, *offset, now) {
-                let help = "Milliseconds since the message was written that it has read last, about.";
+                let help = "Estimated age of the last consumed message, in milliseconds.";
                 add("kafka_consumer_lag_millis", help, gauge, lag.time.as_millis() as f64);
                 let (name, help) = if lag.is_between {
-                    ("kafka_consumer_lag_interpolation", "That time is between two that are known.")
+                    ("kafka_consumer_lag_interpolation", "Indicates that the lag estimate was interpolated.")
                 } else {
-                    ("kafka_consumer_lag_extrapolation", "That time is before those that are known.")
+                    ("kafka_consumer_lag_extrapolation", "Indicates that the lag estimate was extrapolated.")
                 };
                 add(name, help, Kind::Counter, 1.0);
             }
@@ -98,13 +103,13 @@ fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Inst
             let labels = [own, ("topic", topic)];
             out.more(
                 "kafka_consumergroup_current_offset_sum",
-                "Up to where it has read, over all partitions.",
+                "Sum of the committed offsets over all partitions.",
                 Kind::Gauge,
             )
             .add(&labels, offset as f64);
             out.more(
                 "kafka_consumergroup_uncommitted_offsets_sum",
-                "Messages that it has not read, over all partitions.",
+                "Number of uncommitted messages over all partitions.",
                 Kind::Gauge,
             )
             .add(&labels, behind as f64);

@@ -187,10 +187,12 @@ impl Tracker {
         for (name, group) in &self.groups {
             group.show(name, &self.arguments, out);
         }
-        out.counter("namedprocess_scrape_errors", "Looks at which no process could be read.").one(0.0);
-        out.counter("namedprocess_scrape_procread_errors", "Processes that could not be read.")
+        out.counter("namedprocess_scrape_errors", "Number of scans in which no process could be read.")
+            .one(0.0);
+        out.counter("namedprocess_scrape_procread_errors", "Number of processes that could not be read.")
             .one(self.read_errors);
-        let help = "Processes of which something could not be read, as for want of permission.";
+        let help =
+            "Number of processes that were only partially read, for example due to missing permissions.";
         out.counter("namedprocess_scrape_partial_errors", help).one(self.partial_errors);
     }
 }

@@ -22,7 +22,7 @@ pub struct Matcher {
 impl Matcher {
     pub fn new(given: &MatcherArguments) -> Result<Self, String> {
         if given.comm.is_empty() && given.exe.is_empty() && given.cmdline.is_empty() {
-            return Err("matcher: give comm, exe or cmdline".to_owned());
+            return Err("matcher: at least one of comm, exe and cmdline is required".to_owned());
         }
         let compiled = |text: &String| {
             let wrong = |error: re2::SyntaxError| format!("matcher: cmdline {text:?}: {error}");

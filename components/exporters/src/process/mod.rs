@@ -93,7 +93,8 @@ impl Exporter for Processes {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let (tracker, deadline) = (self.0.clone(), scrape.deadline);
         let work = tokio::task::spawn_blocking(move || {
-            let mut tracker = tracker.try_lock_until(deadline).ok_or("another scrape takes too long")?;
+            let mut tracker =
+                tracker.try_lock_until(deadline).ok_or("timed out waiting for a concurrent scrape")?;
             tracker.look().map_err(|error| error.to_string())?;
             let mut out = Families::default();
             tracker.show(&mut out);

@@ -111,7 +111,7 @@ impl Stat {
     pub fn read(folder: &Path) -> io::Result<Self> {
         let text = fs::read(folder.join("stat"))?;
         let text = String::from_utf8_lossy(&text);
-        let wrong = || io::Error::new(io::ErrorKind::InvalidData, "stat is strange");
+        let wrong = || io::Error::new(io::ErrorKind::InvalidData, "malformed stat file");
         // The name may contain parentheses and spaces.
         let (start, end) = text.find('(').zip(text.rfind(')')).ok_or_else(wrong)?;
         let fields: Vec<&str> = text.get(end + 2..).unwrap_or_default().split_ascii_whitespace().collect();

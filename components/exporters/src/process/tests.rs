@@ -22,7 +22,7 @@ async fn page(exporter: &Processes) -> String {
 }
 
 #[tokio::test]
-async fn a_group_keeps_its_counts_when_its_processes_end() {
+async fn group_keeps_counters_after_its_processes_exit() {
     let exporter = exporter(
         "matcher {\nname = \"{{.Matches.what}}-{{.Comm}}\"\ncmdline = [\"while :; do (?P<what>:+)\"]\n}",
     )
@@ -53,9 +53,9 @@ async fn a_group_keeps_its_counts_when_its_processes_end() {
 }
 
 #[test]
-fn wrong_matchers_are_refused() {
+fn invalid_matchers_are_rejected() {
     for (arguments, told) in [
-        ("matcher {\n}", "give comm, exe or cmdline"),
+        ("matcher {\n}", "at least one of comm, exe and cmdline is required"),
         ("matcher {\ncmdline = [\"(\"]\n}", "cmdline \"(\""),
         ("matcher {\ncomm = [\"a\"]\nname = \"{{\"\n}", "name \"{{\""),
     ] {

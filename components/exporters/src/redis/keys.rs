@@ -27,7 +27,7 @@ pub fn parse(list: &[String]) -> Result<Vec<Key>, String> {
                 Ok(name) if is_number && !name.is_empty() && !name.contains('=') => {
                     Ok(Key { database: database.to_owned(), name: name.into_owned() })
                 }
-                _ => Err(format!("{text:?} is no key: write key or db0=key")),
+                _ => Err(format!("invalid key {text:?}; expected key or db0=key")),
             }
         })
         .collect()
@@ -106,7 +106,7 @@ impl<'a> Finder<'a> {
         loop {
             let words = ["SCAN", &cursor, "MATCH", pattern, "COUNT", &batch];
             let reply = self.connection.ask(&words).await.map_err(Failure::text)?;
-            let [next, found] = reply.list() else { return Err("SCAN: the answer is strange".to_owned()) };
+            let [next, found] = reply.list() else { return Err("SCAN: unexpected reply".to_owned()) };
             take(found.list());
             cursor = next.text();
             if cursor == "0" {
@@ -214,8 +214,9 @@ impl<'a> Finder<'a> {
 
     async fn at(&mut self, node: &str) -> Result<&mut Connection, String> {
         if !self.nodes.contains_key(node) {
-            let (host, port) = node.rsplit_once(':').ok_or_else(|| format!("{node:?} is no address"))?;
-            let port = port.parse().map_err(|_| format!("{node:?} is no address"))?;
+            let (host, port) =
+                node.rsplit_once(':').ok_or_else(|| format!("invalid node address {node:?}"))?;
+            let port = port.parse().map_err(|_| format!("invalid node address {node:?}"))?;
             // The host is empty if the node does not know its own address.
             let host = match &self.redis.address.place {
                 Place::Tcp(own, _) if host.is_empty() => own,
@@ -291,7 +292,7 @@ impl<'a> Finder<'a> {
             let reply = self.connection.ask(&words).await;
             let reply = reply.map_err(|error| format!("check_key_groups: {}", error.text()))?;
             let [next, found] = reply.list() else {
-                return Err("check_key_groups: the answer is strange".to_owned());
+                return Err("check_key_groups: unexpected reply".to_owned());
             };
             for group in found.list() {
                 if let [name, count, bytes] = group.list() {

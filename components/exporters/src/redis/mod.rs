@@ -118,7 +118,7 @@ impl Arguments {
             );
         }
         if self.tls_client_key_file.is_empty() != self.tls_client_cert_file.is_empty() {
-            return Err("tls_client_key_file and tls_client_cert_file need each other".to_owned());
+            return Err("tls_client_key_file and tls_client_cert_file must be set together".to_owned());
         }
         let lists = [
             &self.check_keys,
@@ -161,8 +161,7 @@ enum Place {
 impl Address {
     fn parse(text: &str) -> Result<Self, String> {
         const PORT: u16 = 6379;
-        let wrong =
-            || "redis_addr is no address: write host:6379, redis://host:6379 or unix:///path".to_owned();
+        let wrong = || "invalid redis_addr; expected host:6379, redis://host:6379 or unix:///path".to_owned();
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("redis://{text}") };
         let url = Url::parse(&with_scheme).map_err(|_| wrong())?;
         let (place, is_tls) = match url.scheme() {
@@ -189,7 +188,7 @@ impl Address {
         };
         let database = if matches!(place, Place::Tcp(..)) { url.path().trim_matches('/') } else { "" };
         if !database.chars().all(|digit| digit.is_ascii_digit()) {
-            return Err(format!("redis_addr: database {database:?} is no number"));
+            return Err(format!("redis_addr: database {database:?} is not a number"));
         }
         Ok(Self { place, is_tls, user, password, database: database.to_owned() })
     }
@@ -232,11 +231,11 @@ impl Exporter for Redis {
         let mut page = Page { families, namespace: &self.arguments.namespace };
         let mut is_up = false;
         let asked = tokio::time::timeout_at(scrape.deadline.into(), self.look(&mut is_up, &mut page)).await;
-        let error = asked.unwrap_or_else(|_| Err("no answer in time".to_owned())).err();
+        let error = asked.unwrap_or_else(|_| Err("request timed out".to_owned())).err();
         if let Some(error) = &error {
             let server = crate::without_login(&self.arguments.redis_addr);
-            let what = if is_up { "does not tell everything" } else { "can't be asked" };
-            page.families.trouble(format!("{server} {what}: {error}"));
+            let what = if is_up { "collect some metrics from" } else { "query" };
+            page.families.trouble(format!("failed to {what} {server}: {error}"));
         }
         page.add(
             "exporter_last_scrape_error",
@@ -310,7 +309,7 @@ impl Redis {
             arguments.script_paths.iter().chain(Some(&arguments.script_path)).filter(|path| !path.is_empty())
         {
             let script = server::script(path, &mut connection, page).await;
-            page.lacks("a script", script);
+            page.lacks("script", script);
         }
         Ok(())
     }
@@ -337,7 +336,10 @@ impl Redis {
         if !password.is_empty() {
             let words =
                 if user.is_empty() { vec!["AUTH", &password] } else { vec!["AUTH", &user, &password] };
-            connection.ask(&words).await.map_err(|error| format!("login: {}", error.text()))?;
+            connection
+                .ask(&words)
+                .await
+                .map_err(|error| format!("authentication failed: {}", error.text()))?;
         }
         if self.arguments.set_client_name {
             // Old servers reject this command, which is harmless.

@@ -134,7 +134,7 @@ impl Connection {
     async fn answer(&mut self) -> Result<Reply, Failure> {
         let limit = self.limit;
         let read = tokio::time::timeout(limit, read(&mut self.io, 0)).await;
-        match read.unwrap_or_else(|_| Err(format!("no answer within {limit:?}"))) {
+        match read.unwrap_or_else(|_| Err(format!("no reply within {limit:?}"))) {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(refusal)) => Err(Failure::Refused(refusal)),
             Err(error) => Err(Failure::Broken(error)),
@@ -149,12 +149,15 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
         (&mut *io).take(MAX_LINE).read_until(b'\n', &mut line).await.map_err(|error| error.to_string())?;
         let line = String::from_utf8_lossy(&line);
         let Some(line) = line.strip_suffix("\r\n") else {
-            return Err(
-                if line.is_empty() { "the server has closed the connection" } else { "no Redis" }.into()
-            );
+            return Err(if line.is_empty() {
+                "the server closed the connection"
+            } else {
+                "unterminated reply; the server may not be Redis"
+            }
+            .into());
         };
         let strange =
-            || format!("this is not Redis' protocol: {:?}", line.chars().take(40).collect::<String>());
+            || format!("invalid Redis protocol data: {:?}", line.chars().take(40).collect::<String>());
         let kind = line.chars().next().ok_or_else(strange)?;
         let rest = line.get(1..).ok_or_else(strange)?;
         let number = || rest.parse::<i64>().map_err(|_| strange());
@@ -189,7 +192,7 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
 fn bounded(length: i64, limit: usize) -> Result<usize, String> {
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > limit {
-        Err(format!("an answer has {length} parts or bytes, more than {limit}"))
+        Err(format!("a reply has {length} elements or bytes, more than the limit of {limit}"))
     } else {
         Ok(length)
     }
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_of_every_kind_are_read() {
+    async fn all_reply_types_are_parsed() {
         let text = |text: &str| Reply::Text(text.to_owned());
         let read = answers("+OK\r\n-ERR no\r\n:-3\r\n$2\r\na\n\r\n$-1\r\n*2\r\n*1\r\n:1\r\n-x\r\n").await;
         assert_eq!(
@@ -230,13 +233,13 @@ mod tests {
                 Ok(text("a\n")),
                 Ok(Reply::Nothing),
                 Ok(Reply::List(vec![Reply::List(vec![Reply::Number(1)]), text("x")])),
-                Err("the server has closed the connection".to_owned()),
+                Err("the server closed the connection".to_owned()),
             ]
         );
     }
 
     #[tokio::test]
-    async fn what_is_no_redis_is_told_at_once() {
+    async fn invalid_protocol_data_fails_immediately() {
         assert!(answers("HTTP/1.1 400 Bad Request\r\n").await[0].as_ref().unwrap_err().contains("HTTP/1.1"));
         assert!(answers("$99999999999\r\n").await[0].as_ref().unwrap_err().contains("more than"));
         assert!(answers("\u{e4}\r\n").await[0].is_err());

@@ -13,7 +13,7 @@ async fn asked(connection: &mut Connection, words: &[&str]) -> Result<Reply, Str
     match connection.ask(words).await {
         Ok(reply) => Ok(reply),
         Err(Failure::Refused(why)) => {
-            tracing::debug!(command = words[0], "refused: {why}");
+            tracing::debug!(command = words[0], reason = %why, "Redis rejected a command");
             Ok(Reply::Nothing)
         }
         Err(Failure::Broken(why)) => Err(why),
@@ -219,7 +219,7 @@ pub async fn script(path: &str, connection: &mut Connection, page: &mut Page<'_>
     let values = answer.map_err(Failure::text).and_then(|reply| {
         let number = |(name, value): (String, &Reply)| match value.number() {
             Some(value) => Ok((name, value)),
-            None => Err(format!("{name} is no number")),
+            None => Err(format!("{name} is not a number")),
         };
         reply.pairs().map(number).collect::<Result<Vec<_>, _>>()
     });

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn addresses_are_read_in_all_spellings() {
+fn all_address_formats_are_parsed() {
     let address = |text| Address::parse(text).unwrap();
     assert_eq!(address("localhost:6380").place, Place::Tcp("localhost".to_owned(), 6380));
     assert_eq!(address("redis-host").place, Place::Tcp("redis-host".to_owned(), 6379));
@@ -16,7 +16,7 @@ fn addresses_are_read_in_all_spellings() {
 }
 
 #[test]
-fn keys_are_read_with_their_database() {
+fn keys_are_parsed_with_their_database() {
     let keys = keys::parse(&["db3=a%2Cb, c".to_owned(), String::new()]).unwrap();
     assert_eq!(
         format!("{keys:?}"),
@@ -26,7 +26,7 @@ fn keys_are_read_with_their_database() {
 }
 
 #[test]
-fn what_info_says_becomes_metrics() {
+fn info_output_is_converted_to_metrics() {
     let info = "# Server\r\nredis_version:7.0.15\r\nuptime_in_seconds:10\r\n\r\n# Replication\r\nrole:slave\r\n\
         master_host:m\r\nmaster_port:1\r\nmaster_link_status:up\r\nslave0:ip=a,port=2,state=online,offset=5,lag=0\r\n\
         # Stats\r\nlatest_fork_usec:500000\r\ntotal_commands_processed:7\r\n# Commandstats\r\n\

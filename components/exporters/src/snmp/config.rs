@@ -32,7 +32,7 @@ impl Config {
             .map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, auth) in &config.auths {
-            auth.login("").map_err(|error| format!("invalid snmp_exporter config: login {name}: {error}"))?;
+            auth.login("").map_err(|error| format!("invalid snmp_exporter config: auth {name}: {error}"))?;
         }
         Ok(config)
     }
@@ -270,7 +270,9 @@ impl<'de> Deserialize<'de> for Oid {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let numbers = text.trim_start_matches('.').split('.').map(str::parse).collect::<Result<_, _>>();
-        numbers.map(Self).map_err(|_| de::Error::custom(format!("{text:?} is no OID: write 1.3.6.1")))
+        numbers
+            .map(Self)
+            .map_err(|_| de::Error::custom(format!("invalid OID {text:?}; expected a value such as 1.3.6.1")))
     }
 }
 
@@ -313,7 +315,7 @@ fn numbered<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Names, D::Erro
         number
             .parse()
             .map(|number| (number, name))
-            .map_err(|_| de::Error::custom(format!("{number:?} is no number")))
+            .map_err(|_| de::Error::custom(format!("{number:?} is not a number")))
     };
     texts.into_iter().map(number).collect()
 }

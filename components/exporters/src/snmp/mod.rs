@@ -180,17 +180,16 @@ impl Exporter for Snmp {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let parameter =
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
-        let target = parameter("target").ok_or("the parameter target is missing")?;
+        let target = parameter("target").ok_or("missing parameter `target`")?;
         // The target may be a device name instead of an address.
         let device = self.devices.iter().find(|device| device.name == target);
         let address = device.map_or(target, |device| &device.address);
         let auth = parameter("auth").unwrap_or("public_v2");
-        let auth = self.config.auths.get(auth).ok_or_else(|| format!("there is no login {auth:?}"))?;
+        let auth = self.config.auths.get(auth).ok_or_else(|| format!("unknown auth {auth:?}"))?;
         let auth = auth.login(parameter("snmp_context").unwrap_or_default())?;
         let mut modules = Vec::new();
         for name in parameter("module").unwrap_or("if_mib").split(',') {
-            let module =
-                self.config.modules.get(name).ok_or_else(|| format!("there is no module {name:?}"))?;
+            let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
             modules.push((name, module, self.walk_params(module, parameter("walk_params"))?));
         }
         let asked: Vec<_> = modules
@@ -207,7 +206,7 @@ impl Exporter for Snmp {
             .collect();
         let mut answers = futures_util::stream::iter(asked).buffered(self.arguments.concurrency.max(1));
         let (mut page, mut counts) = (show::Page::default(), Counts::default());
-        let late = "no answer in time: is it the address, and does the device know the login?";
+        let late = "the device did not respond in time; check the address and credentials";
         while let Some(answer) =
             tokio::time::timeout_at(scrape.deadline.into(), answers.next()).await.map_err(|_| late)?
         {
@@ -227,7 +226,7 @@ impl Snmp {
         let mut walk = module.walk_params.clone();
         if let Some(name) = name {
             let own = self.arguments.walk_param.iter().find(|own| own.name == name);
-            let own = own.ok_or_else(|| format!("there is no walk_param {name:?}"))?;
+            let own = own.ok_or_else(|| format!("unknown walk_param {name:?}"))?;
             walk.retries = own.retries;
             walk.max_repetitions =
                 if own.max_repetitions == 0 { walk.max_repetitions } else { own.max_repetitions };

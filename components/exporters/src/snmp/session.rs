@@ -69,7 +69,7 @@ impl Session {
         let connection = match transport {
             "udp" | "udp4" | "udp6" => builder.connect().await.map(Connection::Udp),
             "tcp" | "tcp4" | "tcp6" => builder.connect_tcp().await.map(Connection::Tcp),
-            other => return Err(format!("{other}:// is neither udp:// nor tcp://")),
+            other => return Err(format!("unsupported transport {other}://; expected udp:// or tcp://")),
         };
         let connection = connection.map_err(|error| error.to_string())?;
         Ok(Self { connection, version, walk: walk.clone(), counts: Counts::default() })
@@ -130,7 +130,8 @@ impl Session {
                 }
                 if oid.arcs() <= last.arcs() && !self.walk.allow_nonincreasing_oids {
                     return Err(format!(
-                        "the device repeats itself after {last}: set allow_nonincreasing_oids"
+                        "the device returned a non-increasing OID after {last}; set \
+                         allow_nonincreasing_oids"
                     ));
                 }
                 is_first = false;

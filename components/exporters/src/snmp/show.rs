@@ -37,11 +37,15 @@ impl Page {
             }
         }
         let facts = [
-            ("snmp_scrape_walk_duration_seconds", "Seconds that the answers took.", walked),
-            ("snmp_scrape_packets_sent", "Packets that were sent, again or not.", counts.sent),
-            ("snmp_scrape_packets_retried", "Packets that were sent again.", counts.retried),
-            ("snmp_scrape_pdus_returned", "Values that have come.", values.len() as f64),
-            ("snmp_scrape_duration_seconds", "Seconds that all of it took.", start.elapsed().as_secs_f64()),
+            ("snmp_scrape_walk_duration_seconds", "Duration of the SNMP walk in seconds.", walked),
+            ("snmp_scrape_packets_sent", "Number of packets sent, including retries.", counts.sent),
+            ("snmp_scrape_packets_retried", "Number of retried packets.", counts.retried),
+            ("snmp_scrape_pdus_returned", "Number of PDUs returned.", values.len() as f64),
+            (
+                "snmp_scrape_duration_seconds",
+                "Total duration of the SNMP scrape in seconds.",
+                start.elapsed().as_secs_f64(),
+            ),
         ];
         for (name, help, value) in facts {
             self.put(name, Kind::Gauge, help, own.clone(), value);
@@ -60,11 +64,12 @@ impl Page {
     pub fn write(self, counts: &Counts, out: &mut Families) {
         /// The number of histogram buckets. Their bounds start at 0.1 ms and double.
         const BUCKETS: i32 = 15;
-        out.gauge("snmp_request_in_flight", "Always 0, as the scrape is over.").one(0.0);
-        out.counter("snmp_unexpected_pdu_type_total", "Always 0: values of unknown types are left out.")
+        out.gauge("snmp_request_in_flight", "Always 0, because the scrape has finished.").one(0.0);
+        out.counter("snmp_unexpected_pdu_type_total", "Always 0: values of unknown types are skipped.")
             .one(0.0);
-        out.counter("snmp_packets_total", "Packets that were sent, again or not.").one(counts.sent);
-        out.counter("snmp_packet_retries_total", "Packets that were sent again.").one(counts.retried);
+        out.counter("snmp_packets_total", "Total number of packets sent, including retries.")
+            .one(counts.sent);
+        out.counter("snmp_packet_retries_total", "Total number of retried packets.").one(counts.retried);
         let bounds = (0..BUCKETS).map(|power| 0.0001 * 2_f64.powi(power));
         let parts =
             bounds.map(|bound| (bound, counts.times.iter().filter(|time| **time <= bound).count() as f64));
@@ -73,7 +78,7 @@ impl Page {
             sum: counts.times.iter().sum(),
             count: counts.times.len() as f64,
         };
-        out.family("snmp_packet_duration_seconds", "How long answers took.", Kind::Histogram)
+        out.family("snmp_packet_duration_seconds", "Latency of SNMP requests in seconds.", Kind::Histogram)
             .metrics
             .push(Shown { labels: Vec::new(), timestamp: None, points });
         for (name, sent) in self.0 {

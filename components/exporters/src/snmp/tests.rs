@@ -21,7 +21,7 @@ modules:
 ";
 
 #[test]
-fn values_become_metrics_as_the_module_says() {
+fn values_are_converted_as_the_module_defines() {
     let config = Config::parse(CONFIG).unwrap();
     let values = Values::from([
         (vec![1, 2, 1, 7], Value::Counter64(5)),
@@ -50,7 +50,7 @@ fn values_become_metrics_as_the_module_says() {
 }
 
 #[test]
-fn parts_of_places_are_read_by_their_type() {
+fn index_parts_are_parsed_by_type() {
     let read = |kind, size, is_implied, numbers: &[u32]| {
         Part { kind, size, is_implied, names: &Names::new() }.read(numbers)
     };
@@ -63,16 +63,16 @@ fn parts_of_places_are_read_by_their_type() {
 }
 
 #[test]
-fn the_usual_modules_are_there_and_wrong_ones_are_refused() {
+fn builtin_modules_load_and_invalid_configs_are_rejected() {
     let usual = Config::usual().unwrap();
     assert!(usual.modules.len() > 40 && usual.auths.contains_key("public_v2"));
     for (text, told) in [
-        ("auths: {a: {version: 4}}", "login a: SNMP version must be 1, 2 or 3"),
+        ("auths: {a: {version: 4}}", "auth a: SNMP version must be 1, 2 or 3"),
         (
             "auths: {a: {version: 3, username: b, security_level: authPriv, password: secret99}}",
             "priv password",
         ),
-        ("modules: {a: {walk: [x]}}", "\"x\" is no OID"),
+        ("modules: {a: {walk: [x]}}", "invalid OID \"x\""),
     ] {
         let error = Config::parse(text).map(drop).unwrap_err();
         assert!(error.contains(told) && !error.contains("secret99"), "{error}");
@@ -91,7 +91,7 @@ fn keys_without_a_value_are_accepted() {
 }
 
 #[test]
-fn the_inline_configuration_is_a_secret() {
+fn inline_config_is_secret() {
     let source = "config = `auths: {a: {community: hunter2}}`";
     let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
     let shown = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));

@@ -12,27 +12,30 @@ const PLAIN: [(&str, &str); 15] = [
     ("events_unmapped_total", "Events without a mapping."),
     ("lines_total", "Lines."),
     ("samples_total", "Samples."),
-    ("tag_errors_total", "Tags that could not be read."),
+    ("tag_errors_total", "Number of tags that could not be parsed."),
     ("tags_total", "Samples with tags."),
-    ("tcp_connection_errors_total", "Connections that broke."),
+    ("tcp_connection_errors_total", "Number of TCP connection errors."),
     ("tcp_connections_total", "Connections."),
     ("tcp_too_long_lines_total", "Lines that were too long."),
-    ("udp_packet_drops_total", "Always 0: there is no queue; what the kernel drops, it counts."),
+    (
+        "udp_packet_drops_total",
+        "Always 0: there is no queue, and the kernel counts the packets that it drops.",
+    ),
     ("udp_packets_total", "Datagrams."),
-    ("unixgram_packets_total", "Datagrams at the Unix socket."),
-    ("relay_packets_total", "Datagrams that were sent on."),
-    ("relay_long_lines_total", "Lines that were too long to be sent on."),
-    ("relay_lines_relayed_total", "Lines that were sent on."),
+    ("unixgram_packets_total", "Number of datagrams received on the Unix socket."),
+    ("relay_packets_total", "Number of datagrams relayed."),
+    ("relay_long_lines_total", "Number of lines that were too long to relay."),
+    ("relay_lines_relayed_total", "Number of lines relayed."),
 ];
 
 /// Metrics with one label: the metric name, label name and help text.
 const LABELLED: [(&str, &str, &str); 6] = [
     ("events_total", "type", "Events by type."),
-    ("events_actions_total", "action", "Events with a mapping, by what that does."),
-    ("events_conflict_total", "type", "Events whose metric has another type already."),
-    ("events_error_total", "reason", "Events that could not be counted."),
+    ("events_actions_total", "action", "Number of mapped events by action."),
+    ("events_conflict_total", "type", "Number of events that conflict with the type of an existing metric."),
+    ("events_error_total", "reason", "Number of events discarded due to errors."),
     ("metrics_total", "type", "Metrics by type."),
-    ("sample_errors_total", "reason", "Samples that could not be read."),
+    ("sample_errors_total", "reason", "Number of samples that could not be parsed."),
 ];
 
 #[derive(Debug, Default)]
@@ -73,8 +76,8 @@ impl Counts {
         }
         out.gauge("statsd_exporter_loaded_mappings", "Mappings.").one(mappings.len() as f64);
         let (asked, found, known) = mappings.cache();
-        out.counter("statsd_metric_mapper_cache_gets_total", "Names whose mapping was looked up.").one(asked);
-        out.counter("statsd_metric_mapper_cache_hits_total", "Names whose mapping was known.").one(found);
-        out.gauge("statsd_metric_mapper_cache_length", "Names whose mapping is known.").one(known);
+        out.counter("statsd_metric_mapper_cache_gets_total", "Number of mapping cache lookups.").one(asked);
+        out.counter("statsd_metric_mapper_cache_hits_total", "Number of mapping cache hits.").one(found);
+        out.gauge("statsd_metric_mapper_cache_length", "Number of entries in the mapping cache.").one(known);
     }
 }

@@ -138,7 +138,7 @@ impl Mappings {
             rules: rules.collect::<Result<_, _>>()?,
             is_unordered: config.defaults.glob_disable_ordering,
             unmapped: Treatment {
-                help: "Without a mapping.".into(),
+                help: "Metric without a mapping.".into(),
                 ttl: config.defaults.ttl,
                 observer: observer(&Options::default(), &config.defaults)?,
                 scale: 1.0,
@@ -219,27 +219,29 @@ impl Rule {
         let is_glob = match &*match_type {
             "" | "glob" => true,
             "regex" => false,
-            other => return Err(format!("match_type {other:?} is neither glob nor regex")),
+            other => return Err(format!("unknown match_type {other:?}; expected glob or regex")),
         };
         let kind = match &*given.match_metric_type {
             "timer" => "observer",
             kind @ ("" | "counter" | "gauge" | "observer") => kind,
             other => {
-                return Err(format!("match_metric_type {other:?} is none of counter, gauge and observer"));
+                return Err(format!(
+                    "unknown match_metric_type {other:?}; expected counter, gauge or observer"
+                ));
             }
         };
         if !["", "map", "drop"].contains(&&*given.action) {
-            return Err(format!("action {:?} is neither map nor drop", given.action));
+            return Err(format!("unknown action {:?}; expected map or drop", given.action));
         }
         let drops = given.action == "drop";
         if given.name.is_empty() {
-            return Err("it has no name".to_owned());
+            return Err("name is required".to_owned());
         }
         let is_label = |name: &&String| {
             !name.starts_with(|letter: char| letter.is_ascii_digit()) && word(name) == **name
         };
         if let Some(name) = given.labels.keys().find(|name| !is_label(name)) {
-            return Err(format!("{name:?} is no name for a label"));
+            return Err(format!("invalid label name {name:?}"));
         }
         let pattern = if is_glob { glob(&given.pattern)? } else { given.pattern.clone() };
         let pattern = re2::translate(&pattern).map_err(|error| error.to_string())?;
@@ -254,7 +256,11 @@ impl Rule {
             labels: given.labels.iter().map(|(name, text)| (name.clone(), template(text))).collect(),
             drops,
             treatment: Treatment {
-                help: if given.help.is_empty() { "By a mapping.".into() } else { given.help.as_str().into() },
+                help: if given.help.is_empty() {
+                    "Metric created by a mapping.".into()
+                } else {
+                    given.help.as_str().into()
+                },
                 ttl,
                 observer: observer(&given.options, defaults)?,
                 scale: given.scale.unwrap_or(1.0),
@@ -273,7 +279,8 @@ fn glob(pattern: &str) -> Result<String, String> {
     };
     if !pattern.split('.').all(is_part) {
         return Err(
-            "a glob has letters, digits, _ and - between its dots, or one star; match_type: regex takes more"
+            "a glob segment must be * or contain only letters, digits, _ and -; use match_type: regex for \
+             other patterns"
                 .to_owned(),
         );
     }
@@ -297,7 +304,7 @@ fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
             let (own_new, new) = (&own.histogram_options.buckets, &defaults.histogram_options.buckets);
             let buckets = first([own_new, &own.buckets, new, &defaults.buckets], &BUCKETS);
             if !buckets.is_sorted() {
-                return Err("the bounds of buckets have to rise".to_owned());
+                return Err("buckets must be in increasing order".to_owned());
             }
             Ok(Observer::Histogram { buckets: buckets.into() })
         }
@@ -308,7 +315,7 @@ fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
             let lists = [&own_new.quantiles, &own.quantiles, &new.quantiles, &defaults.quantiles].map(list);
             let quantiles = first(lists.each_ref(), &QUANTILES);
             if quantiles.iter().any(|quantile| !(0.0..=1.0).contains(quantile)) {
-                return Err("quantiles are between 0 and 1".to_owned());
+                return Err("quantiles must be between 0 and 1".to_owned());
             }
             let max_age = [own_new.max_age, new.max_age].into_iter().find(|age| !age.is_zero());
             let parts = [own_new.age_buckets, new.age_buckets].into_iter().find(|parts| *parts > 0);
@@ -318,7 +325,7 @@ fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
                 parts: parts.unwrap_or(PARTS),
             })
         }
-        other => Err(format!("observer_type {other:?} is neither histogram nor summary")),
+        other => Err(format!("unknown observer_type {other:?}; expected histogram or summary")),
     }
 }
 

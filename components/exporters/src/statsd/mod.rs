@@ -81,18 +81,16 @@ pub struct Arguments {
 impl Arguments {
     fn check(&self) -> Result<(), String> {
         if self.listen_udp.is_empty() && self.listen_tcp.is_empty() && self.listen_unixgram.is_empty() {
-            return Err(
-                "give listen_udp, listen_tcp or listen_unixgram: nobody could send anything".to_owned()
-            );
+            return Err("at least one of listen_udp, listen_tcp and listen_unixgram is required".to_owned());
         }
         if u32::from_str_radix(&self.unix_socket_mode, 8).is_err() {
             return Err(format!(
-                "unix_socket_mode {:?} is no octal number: write 755",
+                "unix_socket_mode {:?} must be an octal number such as 755",
                 self.unix_socket_mode
             ));
         }
         if !["lru", "random"].contains(&&*self.cache_type) {
-            return Err(format!("cache_type {:?} is neither lru nor random", self.cache_type));
+            return Err(format!("unknown cache_type {:?}; expected lru or random", self.cache_type));
         }
         Ok(())
     }

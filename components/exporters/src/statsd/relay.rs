@@ -66,7 +66,7 @@ impl Relay {
             for datagram in waiting {
                 // The address is resolved for every datagram because it may change.
                 if let Err(error) = socket.send_to(&datagram, &self.address).await {
-                    tracing::debug!(address = self.address, %error, "lines are lost on their way to another StatsD");
+                    tracing::debug!(address = self.address, %error, "failed to relay StatsD lines");
                 }
             }
         }

@@ -44,7 +44,7 @@ impl Sockets {
         let Arguments { listen_udp, listen_tcp, listen_unixgram, read_buffer, .. } = arguments;
         let buffer = if *read_buffer == 0 { BUFFER } else { *read_buffer };
         let failed = |what: &str, address: &str, error: io::Error| {
-            format!("{what}: can't listen on {address}: {error}")
+            format!("{what}: failed to listen on {address}: {error}")
         };
         let opened = |address: &String| !address.is_empty();
         let udp = Some(listen_udp).filter(|address| opened(address)).map(|address| {

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_values_give_exact_quantiles_and_many_close_ones() {
+    fn quantiles_are_exact_for_few_values_and_close_for_many() {
         let mut recent = Recent::new(Duration::from_secs(6000), 5);
         assert!(recent.quantiles(&[0.5])[0].is_nan());
         (1..=100).for_each(|value| recent.observe(f64::from(value), 2));

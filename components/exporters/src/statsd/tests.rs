@@ -21,7 +21,7 @@ fn shown(mappings: &str, lines: &str) -> Vec<String> {
 }
 
 #[test]
-fn samples_of_all_kinds_are_counted() {
+fn all_sample_types_are_recorded() {
     assert_eq!(shown("", "a:3|c\na:2|c|@0.5\nb:10|g\nb:+5|g\nb:-2|g"), ["a 7", "b 13"]);
     assert_eq!(shown("", "a:1|c:2|c\r\n"), ["a 3"]);
     let summary = shown("", "t:1000:2000:4000|ms|@0.5");
@@ -38,14 +38,14 @@ fn tags_of_four_dialects_become_labels() {
 }
 
 #[test]
-fn what_can_t_be_read_harms_nothing() {
+fn malformed_lines_are_ignored() {
     let lines =
         "bad\n:1|c\nx:y|c\nx:1|q\nx:1|s\nx:-1|c\nx:1|c|\nx:1:2|c\nx]a[:1|g\n\u{fffd}:1|g|@0\na:1|c\na:1|g";
     assert_eq!(shown("", lines), ["_ 1", "a 1", "x_a_ 1"]);
 }
 
 #[test]
-fn rules_name_and_drop() {
+fn rules_rename_and_drop_metrics() {
     let rules = "
 defaults: {observer_type: histogram, buckets: [0.1, 1]}
 mappings:
@@ -69,10 +69,10 @@ mappings:
 }
 
 #[test]
-fn wrong_rules_are_refused_with_their_place() {
+fn invalid_rules_are_rejected_with_their_pattern() {
     for (rule, told) in [
-        ("{match: 'a b', name: x}", "a glob has letters"),
-        ("{match: a}", "it has no name"),
+        ("{match: 'a b', name: x}", "a glob segment must be"),
+        ("{match: a}", "name is required"),
         ("{match: a, name: x, observer_type: z}", "observer_type \"z\""),
         ("{match: '(', match_type: regex, name: x}", "mapping \"(\""),
     ] {

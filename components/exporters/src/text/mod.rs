@@ -67,14 +67,14 @@ mod tests {
     }
 
     #[test]
-    fn text_that_cannot_be_read_is_refused_with_its_line() {
+    fn invalid_text_is_rejected_with_its_line_number() {
         let error = decode("text = `\nup 1\nup{ 2\n`").unwrap_err();
         assert!(error.contains("failed to parse prom text") && error.contains("line 3"), "{error}");
         assert!(decode("").is_ok() && decode("text = \"\"").is_ok());
     }
 
     #[tokio::test]
-    async fn the_page_is_served_in_the_format_that_is_asked_for() {
+    async fn metrics_are_served_in_the_requested_format() {
         let own =
             SelfMetrics { exposition: Arc::new(Bytes::new), memory_addr: "alloy.internal:12345".into() };
         let setup = Setup::detached(
@@ -106,7 +106,7 @@ mod tests {
         # TYPE s summary\ns{quantile=\"0.5\"} -Inf\ns_sum 2\ns_count 3\n";
 
     #[test]
-    fn the_text_format_is_written_as_expfmt_writes_it() {
+    fn text_output_matches_expfmt() {
         let expected = "# HELP http_requests_total The \"total\" number.\n# TYPE http_requests_total counter\n\
             http_requests_total{method=\"post\",code=\"200\"} 1027 1395066363123\n\
             # TYPE plain counter\nplain 1.458255915e+09\n\
@@ -115,11 +115,11 @@ mod tests {
             # TYPE s summary\ns{quantile=\"0.5\"} -Inf\ns_sum 2\ns_count 3\n";
         let page = text(&parse(TEXT).unwrap());
         assert_eq!(page, expected);
-        assert_eq!(text(&parse(&page).unwrap()), page, "what is written is read as the same");
+        assert_eq!(text(&parse(&page).unwrap()), page, "the output must round-trip");
     }
 
     #[test]
-    fn open_metrics_is_written_as_expfmt_writes_it() {
+    fn open_metrics_output_matches_expfmt() {
         let expected = "# HELP http_requests The \\\"total\\\" number.\n# TYPE http_requests counter\n\
             http_requests_total{method=\"post\",code=\"200\"} 1027.0 1395066363.123\n\
             # TYPE plain unknown\nplain 1.458255915e+09\n\
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn fractional_counts_have_no_place_in_open_metrics() {
+    fn open_metrics_rejects_fractional_counts() {
         let families = parse("# TYPE h histogram\nh_bucket{le=\"1\"} 0.5\nh_count 0.5\n").unwrap();
         assert!(open_metrics(&families).is_none());
         assert!(text(&families).contains("h_bucket{le=\"1\"} 0.5\n"));

@@ -250,7 +250,7 @@ fn read_quoted(rest: &str) -> Result<(String, &str), String> {
             other => value.push(other),
         }
     }
-    Err("quoted text without an end".to_owned())
+    Err("unterminated quoted string".to_owned())
 }
 
 /// Reads a quoted or unquoted name, and returns it with the remaining input.
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_keep_their_labels_values_and_times() {
+    fn samples_keep_labels_values_and_timestamps() {
         let family = one(
             "\n  # HELP m It \\\\ helps.\\nReally.\n\t# TYPE m CoUnTeR\n m{ b = \"x\\\"y\\\\\\n\" , a=\"1\", } 3 1395066363000\nm 1e2\n",
         );
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_type_is_untyped_and_what_has_no_samples_is_left_out() {
+    fn type_defaults_to_untyped_and_empty_families_are_omitted() {
         assert_eq!(
             one("# TYPE lonely gauge\nsomething_weird{problem=\"division by zero\"} +Inf -3982045").kind,
             Some(Kind::Untyped)
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_is_joined_by_its_labels_in_any_order() {
+    fn histogram_samples_are_grouped_regardless_of_label_order() {
         let text = "# TYPE h histogram\nh_bucket{a=\"1\",le=\"0.5\",b=\"2\"} 3\nh_bucket{b=\"2\",a=\"1\",le=\"+Inf\"} 4\nh_sum{a=\"1\",b=\"2\"} 9.5\n\
                     h_count{b=\"2\",a=\"1\"} 4\nh_count 1\n";
         let family = one(text);
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_is_joined_and_others_of_its_names_are_not() {
+    fn summary_samples_are_grouped_without_buckets() {
         let text =
             "# TYPE s summary\ns{quantile=\"0.5\"} 4773\ns_sum 1.7e+07\ns_count 2693\ns_bucket{le=\"1\"} 5\n";
         let families = parse(text).unwrap();
@@ -364,20 +364,20 @@ mod tests {
     }
 
     #[test]
-    fn a_quoted_name_may_stand_in_the_braces() {
+    fn quoted_metric_name_is_allowed_inside_braces() {
         assert_eq!(one("{\"m\", a=\"1\"} 2").name, "m");
         assert_eq!(one("{a=\"1\", \"m\"} 2").metrics[0].labels, labels(&[("a", "1")]));
     }
 
     #[test]
-    fn what_cannot_be_read_is_named_with_its_line() {
+    fn parse_errors_include_the_line_number() {
         for (text, line, part) in [
             ("m 1\nm{a=\"1\"} 1027 1395066363000 123\n", 2, "spurious string"),
             ("m one", 1, "expected float"),
             ("m", 1, "expected float"),
             ("m 1 soon", 1, "expected integer"),
             ("m{a=1} 1", 1, "start of label value"),
-            ("m{a=\"1} 1", 1, "without an end"),
+            ("m{a=\"1} 1", 1, "unterminated quoted string"),
             ("m{a=\"1\" b=\"2\"} 1", 1, "unexpected end of label value"),
             ("m{a=\"1\",a=\"2\"} 1", 1, "duplicate label"),
             ("m{a} 1", 1, "expected '='"),

@@ -71,7 +71,7 @@ impl Connection {
         }
         if !greeting.starts_with(b"OK ") {
             return Err(wrong(
-                "this user is not let in; in a container, it must be one that the machine knows",
+                "D-Bus authentication was rejected; in a container, run as a user that exists on the host",
             ));
         }
         Ok(connection)
@@ -101,7 +101,7 @@ impl Connection {
 
     /// Reads the next message. Returns whether it is an error, the serial that it replies to, and its body.
     fn message(&mut self) -> io::Result<(bool, Option<u32>, Reader)> {
-        let broken = || wrong("the answer is no message of D-Bus");
+        let broken = || wrong("the response is not a valid D-Bus message");
         let mut message = Reader { bytes: Vec::new(), at: 4 };
         self.read(&mut message.bytes, START)?;
         let [body, _serial, fields] = [(); 3].map(|()| message.number().unwrap_or_default() as usize);
@@ -143,7 +143,7 @@ impl Connection {
         if left.is_zero() {
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "no answer within half of the scrape's time",
+                "no response within half of the remaining scrape time",
             ));
         }
         self.stream.get_ref().set_read_timeout(Some(left))?;
@@ -163,7 +163,9 @@ fn socket_of(address: &str) -> io::Result<SocketAddrUnix> {
             _ => {}
         }
     }
-    Err(wrong("the address names no socket: write unix:path=/run/dbus/system_bus_socket"))
+    Err(wrong(
+        "the address contains no socket; expected a value such as unix:path=/run/dbus/system_bus_socket",
+    ))
 }
 
 fn call(serial: u32, fields: [(u8, &str); 4], arguments: &[&str]) -> Vec<u8> {

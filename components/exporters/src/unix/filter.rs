@@ -20,7 +20,7 @@ impl Filter {
     pub fn new(block: &str, include: &str, exclude: &str) -> Result<Self, String> {
         let (include, exclude) = (pattern(block, include)?, pattern(block, exclude)?);
         if include.is_some() && exclude.is_some() {
-            return Err(format!("{block}: give what to include or what to exclude, not both"));
+            return Err(format!("{block}: the include and exclude patterns are mutually exclusive"));
         }
         Ok(Self { include, exclude, known: HashMap::new() })
     }

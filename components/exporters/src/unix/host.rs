@@ -298,7 +298,7 @@ pub fn number(text: &str) -> io::Result<f64> {
         Some(hex) => u64::from_str_radix(hex, 16).ok().map(|number| number as f64),
         None => text.parse().ok(),
     };
-    read.ok_or_else(|| wrong(&format!("{text:?} is no number")))
+    read.ok_or_else(|| wrong(&format!("{text:?} is not a number")))
 }
 
 /// A fast path for unsigned integers, which are the common case and slow to parse as floats.
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_from_its_start_each_time() {
+    fn file_is_reread_from_the_start() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a");
         let mut host = Host::new(folder.path().to_str().unwrap(), "", "", "");
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_of_devices_that_have_gone() {
+    fn removed_devices_are_evicted_from_caches() {
         let folder = tempfile::tempdir().unwrap();
         let mut host = Host::new("", folder.path().to_str().unwrap(), "", "");
         for round in 0..3 {
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_read_in_all_spellings() {
+    fn all_number_formats_are_parsed() {
         for (text, meant) in
             [(" 12\n", 12.0), ("0x1003", 4099.0), ("-1.5", -1.5), ("100000000000000000000", 1e20)]
         {

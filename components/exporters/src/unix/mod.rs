@@ -92,12 +92,12 @@ impl Exporter for Unix {
         let (missing, unknown): (Vec<_>, Vec<_>) =
             self.missing.iter().map(|name| &**name).partition(|name| MISSING.contains(name));
         let missing = (!missing.is_empty()).then(|| {
-            let way_out = "run node_exporter with these alone, and scrape it";
+            let way_out = "run node_exporter with only these collectors and scrape it";
             format!("not supported yet: {} ({way_out})", missing.join(", "))
         });
-        let unknown = (!unknown.is_empty()).then(|| format!("no collectors: {}", unknown.join(", ")));
+        let unknown = (!unknown.is_empty()).then(|| format!("unknown collectors: {}", unknown.join(", ")));
         let all: Vec<String> = missing.into_iter().chain(unknown).collect();
-        (!all.is_empty()).then(|| format!("{}; the other collectors work", all.join("; ")))
+        (!all.is_empty()).then(|| format!("{}; the other collectors are unaffected", all.join("; ")))
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -123,7 +123,7 @@ impl Exporter for Unix {
     }
 }
 
-const SUCCESS: (&str, &str) = ("node_scrape_collector_success", "Whether a collector has found something.");
+const SUCCESS: (&str, &str) = ("node_scrape_collector_success", "Whether the collector succeeded.");
 
 /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
 fn runs(arguments: &Arguments, name: &str, is_usual: bool) -> bool {
@@ -157,7 +157,10 @@ impl Machine {
                 }
             }
         }
-        let family = page.gauge("node_scrape_collector_duration_seconds", "How long a collector took.");
+        let family = page.gauge(
+            "node_scrape_collector_duration_seconds",
+            "Duration of the collector's scrape in seconds.",
+        );
         runs.iter().for_each(|(name, took, _)| family.add(&[("collector", name)], took.as_secs_f64()));
         let family = page.gauge(SUCCESS.0, SUCCESS.1);
         runs.iter()
@@ -173,12 +176,12 @@ impl Collector {
     fn has_failed(&mut self, error: &io::Error, out: &mut Families) {
         if !self.is_usual {
             // The collector was enabled explicitly, so report the failure.
-            out.trouble(format!("the collector {} has failed: {error}", self.name));
+            out.trouble(format!("collector {} failed: {error}", self.name));
         } else if error.kind() == io::ErrorKind::NotFound {
             // Most machines lack the files of some default collectors.
-            tracing::debug!(collector = self.name, "nothing to collect: {error}");
+            tracing::debug!(collector = self.name, %error, "collector has no data");
         } else if self.trouble != error.to_string() {
-            tracing::warn!(collector = self.name, "a collector has failed: {error}");
+            tracing::warn!(collector = self.name, %error, "collector failed");
             self.trouble = error.to_string();
         }
     }

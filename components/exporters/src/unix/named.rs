@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_takes_the_place_of_another_has_its_own_name() {
+    fn changed_line_gets_its_own_metric_name() {
         let mut named = Named::default();
         let mut read = |text| {
             let mut metric = |name: &str, _: &str| (name != "hidden").then(|| name.to_uppercase());

@@ -49,7 +49,9 @@ impl Netlink {
         rustix::net::send(&self.socket, &self.packet[..length], SendFlags::empty())?;
         loop {
             let (length, _) = rustix::net::recv(&self.socket, &mut self.packet[..], RecvFlags::empty())?;
-            match read(&self.packet[..length], each).ok_or_else(|| wrong("the kernel's answer is cut off"))? {
+            match read(&self.packet[..length], each)
+                .ok_or_else(|| wrong("the netlink response is truncated"))?
+            {
                 None => {}
                 Some(0) => return Ok(()),
                 Some(error) => return Err(io::Error::from_raw_os_error(error.saturating_abs())),

@@ -23,7 +23,7 @@ async fn page(exporter: &Unix) -> String {
 }
 
 #[tokio::test]
-async fn this_machine_has_what_dashboards_ask_for() {
+async fn local_machine_exposes_common_dashboard_metrics() {
     let page = page(&exporter("").unwrap()).await;
     for start in [
         "node_cpu_seconds_total{cpu=\"0\",mode=\"idle\"} ",
@@ -40,11 +40,11 @@ async fn this_machine_has_what_dashboards_ask_for() {
     }
     let names: Vec<&str> =
         page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
-    assert_eq!(names.len(), names.iter().collect::<BTreeSet<_>>().len(), "a family comes twice");
+    assert_eq!(names.len(), names.iter().collect::<BTreeSet<_>>().len(), "a metric family is duplicated");
 }
 
 #[test]
-fn collectors_are_chosen_as_in_alloy() {
+fn collector_selection_matches_alloy() {
     let names = |arguments| exporter(arguments).unwrap().names;
     assert_eq!(names("set_collectors = [\"cpu\", \"stat\"]\ndisable_collectors = [\"stat\"]"), ["cpu"]);
     assert!(!names("disable_collectors = [\"cpu\"]").contains(&"cpu"));
@@ -52,22 +52,25 @@ fn collectors_are_chosen_as_in_alloy() {
 }
 
 #[test]
-fn what_is_not_there_is_told_and_what_is_wrong_is_refused() {
+fn unknown_collectors_are_reported_and_bad_options_rejected() {
     let trouble = exporter("enable_collectors = [\"wifi\"]\ndisable_collectors = [\"cpuu\", \"perf\"]")
         .unwrap()
         .trouble();
     assert_eq!(
         trouble.as_deref(),
         Some(
-            "not supported yet: wifi (run node_exporter with these alone, and scrape it); no collectors: cpuu; \
-             the other collectors work"
+            "not supported yet: wifi (run node_exporter with only these collectors and scrape it); \
+             unknown collectors: cpuu; the other collectors are unaffected"
         )
     );
     assert_eq!(exporter("").unwrap().trouble(), None);
     for (arguments, told) in [
-        ("netdev {\ndevice_include = \"a\"\ndevice_exclude = \"b\"\n}", "netdev: give what"),
+        (
+            "netdev {\ndevice_include = \"a\"\ndevice_exclude = \"b\"\n}",
+            "netdev: the include and exclude patterns are mutually exclusive",
+        ),
         ("vmstat {\nfields = \"(\"\n}", "vmstat > fields"),
-        ("ipvs {\nbackend_labels = [\"port\"]\n}", "there is no \"port\", only local_address"),
+        ("ipvs {\nbackend_labels = [\"port\"]\n}", "unknown label \"port\"; expected one of local_address"),
     ] {
         let error = exporter(arguments).map(drop).unwrap_err();
         assert!(error.contains(told), "{error}");
@@ -76,7 +79,7 @@ fn what_is_not_there_is_told_and_what_is_wrong_is_refused() {
 }
 
 #[tokio::test]
-async fn a_machine_without_anything_fails_collector_by_collector() {
+async fn collectors_fail_independently_when_files_are_missing() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path().display();
     let paths = format!("procfs_path = \"{at}\"\nsysfs_path = \"{at}\"\nrootfs_path = \"{at}\"");
@@ -87,7 +90,7 @@ async fn a_machine_without_anything_fails_collector_by_collector() {
 
 #[tokio::test]
 #[allow(clippy::await_holding_lock)] // The held lock simulates a hanging collector.
-async fn a_collector_that_hangs_does_not_hold_up_the_scrape() {
+async fn hanging_collector_does_not_block_the_scrape() {
     let exporter = exporter("set_collectors = [\"cpu\"]").unwrap();
     let _busy = exporter.machine.lock();
     let mut families = Families::default();
@@ -96,14 +99,14 @@ async fn a_collector_that_hangs_does_not_hold_up_the_scrape() {
 }
 
 #[tokio::test]
-async fn scrapes_at_the_same_time_get_the_same() {
+async fn concurrent_scrapes_all_succeed() {
     let exporter = exporter("set_collectors = [\"uname\"]").unwrap();
     let pages = futures_util::future::join_all((0..8).map(|_| page(&exporter))).await;
     assert!(pages.iter().all(|page| page.contains("node_uname_info{")));
 }
 
 #[tokio::test]
-async fn a_device_that_takes_the_name_of_another_is_another_one() {
+async fn reused_device_name_is_read_as_a_new_device() {
     let folder = tempfile::tempdir().unwrap();
     let devices = folder.path().join("class/net");
     let device = |name: &str, mtu: &str| {
@@ -126,7 +129,7 @@ async fn a_device_that_takes_the_name_of_another_is_another_one() {
 }
 
 #[tokio::test]
-async fn what_a_machine_lacks_is_looked_for_when_the_kernel_announces_something() {
+async fn absent_hardware_is_rechecked_after_a_uevent() {
     let folder = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
         let path = folder.path().join(path);
@@ -154,7 +157,7 @@ async fn what_a_machine_lacks_is_looked_for_when_the_kernel_announces_something(
 }
 
 #[tokio::test]
-async fn a_new_release_of_the_system_shows() {
+async fn os_release_change_is_detected() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("etc")).unwrap();
     let at = folder.path().display();

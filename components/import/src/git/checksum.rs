@@ -61,11 +61,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_changed_checkout_is_removed() {
+    fn only_a_modified_checkout_is_removed() {
         assert!(survives(|_| Ok(())));
         assert!(
             survives(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),
-            "as of an earlier version"
+            "a checkout without a checksum must be trusted"
         );
         assert!(!survives(|checkout| fs::write(checkout.join("lib/a.alloy"), "value = 16")));
         assert!(!survives(|checkout| fs::write(checkout.join("lib/b.alloy"), "")));

@@ -73,7 +73,7 @@ impl Repository {
             return Ok(Found { commit, wants: vec![id], is_shallow: true });
         }
         if !is_id(revision) {
-            return Err(format!("there is no branch, tag or commit {revision:?}"));
+            return Err(format!("unknown branch, tag or commit {revision:?}"));
         }
         let is_given = references.iter().any(|(id, _)| *id == revision)
             || abilities.split(' ').any(|ability| ANY_COMMIT.contains(&ability));
@@ -125,8 +125,8 @@ fn check_references(answer: &[u8]) -> Result<(), String> {
     }
     if lines().next().is_none() {
         return Err(
-            "this is no git server, but perhaps a login page or a folder of files; write the URL that \
-                    `git clone` takes, and basic_auth if it is private"
+            "the response is not from a Git server and may be a login page or a file listing; use the URL \
+             that `git clone` accepts, and set basic_auth if the repository is private"
                 .to_owned(),
         );
     }
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_are_cut_by_their_lengths() {
+    fn pkt_lines_are_split_by_length() {
         let text = packet("want x\n") + "0000" + &packet("") + "00zz";
         let found: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
         assert_eq!(found, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
@@ -171,13 +171,16 @@ mod tests {
     }
 
     #[test]
-    fn other_answers_than_references_are_named() {
+    fn responses_without_references_are_reported() {
         let head = packet("# service=git-upload-pack\n") + "0000";
         assert_eq!(check_references(head.as_bytes()), Ok(()));
         let refused = head + &packet("ERR access denied\n");
         assert_eq!(check_references(refused.as_bytes()), Err("access denied".to_owned()));
         for other in ["", "<!DOCTYPE html><title>Sign in</title>", "95dcfa36\trefs/heads/main\n"] {
-            assert!(check_references(other.as_bytes()).unwrap_err().contains("no git server"), "{other}");
+            assert!(
+                check_references(other.as_bytes()).unwrap_err().contains("not from a Git server"),
+                "{other}"
+            );
         }
     }
 }

@@ -49,8 +49,9 @@ impl Http {
                 return read(response, limit).await;
             }
             let place = response.headers().get(header::LOCATION).and_then(|place| place.to_str().ok());
-            let place =
-                place.and_then(|place| self.url.parsed().join(place).ok()).ok_or("it moved to nowhere")?;
+            let place = place
+                .and_then(|place| self.url.parsed().join(place).ok())
+                .ok_or("the redirect has no valid Location header")?;
             let is_near =
                 place.host() == self.url.parsed().host() && place.scheme() == self.url.parsed().scheme();
             match place.as_str().strip_suffix(REFERENCES).filter(|_| is_near) {
@@ -58,13 +59,13 @@ impl Http {
                 // Do not follow other redirects, which could leak the credentials.
                 None => {
                     return Err(format!(
-                        "it has moved; write its new URL, {}",
+                        "the repository has moved; set its new URL at {}",
                         place.origin().ascii_serialization()
                     ));
                 }
             }
         }
-        Err("it moves in a circle".to_owned())
+        Err("too many redirects".to_owned())
     }
 
     /// Sends a request to `git-upload-pack`.
@@ -87,7 +88,7 @@ async fn read(response: Response<AnswerBody>, limit: usize) -> Result<Bytes, Str
         StatusCode::OK => net::read_body(response, limit).await.map_err(|error| error.to_string()),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {
             // Servers return 404 for private repositories too.
-            Err(format!("{}; look at the URL, and at basic_auth if it is private", response.status()))
+            Err(format!("{}; check the URL, and basic_auth if the repository is private", response.status()))
         }
         status => Err(format!("unexpected status code {status}")),
     }

@@ -32,7 +32,7 @@ impl Objects {
     }
 }
 
-const BROKEN: &str = "the server's pack is broken";
+const BROKEN: &str = "the server sent a corrupt packfile";
 
 /// Reads all objects of a pack.
 pub(super) fn read(pack: &[u8]) -> Result<Objects, String> {
@@ -152,7 +152,7 @@ impl Reader<'_> {
     fn claim(&mut self, size: usize) -> Result<(), String> {
         self.left = self.left.checked_sub(size).ok_or_else(|| {
             format!(
-                "the repository has more than {} MiB; put the configuration into one of its own",
+                "the repository is larger than {} MiB; move the configuration to a separate repository",
                 MAX_BYTES >> 20
             )
         })?;
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_copy_and_add() {
+    fn delta_copies_and_inserts() {
         // 5 bytes become 7: copy 3 from 1, add "xy", copy 2 from 0.
         let delta = [5, 7, 0b1001_0001, 1, 3, 2, b'x', b'y', 0b1001_0000, 2];
         assert_eq!(changed(b"abcde", &delta).unwrap(), b"bcdxyab");
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pack_is_refused() {
+    fn invalid_packfile_is_rejected() {
         for broken in
             [&b""[..], b"PACK", b"PACK\0\0\0\x02\0\0\0\x01", b"PACK\0\0\0\x02\0\0\0\x01\xb5\x78\x9c"]
         {

@@ -55,8 +55,8 @@ impl FromStr for Address {
                 && is_name(host, "._-:")
                 && !(path.is_empty() || path.starts_with('-') || path.contains(char::is_control))
         };
-        let remedy = "is no address of a repository on a server; write https://HOST/PATH.git, \
-                      USER@HOST:PATH.git or ssh://USER@HOST:PORT/PATH.git";
+        let remedy = "is not a remote repository address; write https://HOST/PATH.git, USER@HOST:PATH.git or \
+             ssh://USER@HOST:PORT/PATH.git";
         address.filter(is_sound).ok_or_else(|| remedy.to_owned())
     }
 }
@@ -203,7 +203,7 @@ impl Ssh {
         };
         let key = if key.is_empty() {
             let read = tokio::fs::read_to_string(key_file).await;
-            read.map_err(|error| format!("key_file {key_file} can't be read: {error}"))?
+            read.map_err(|error| format!("failed to read key_file {key_file}: {error}"))?
         } else {
             key.expose().to_owned()
         };
@@ -215,7 +215,7 @@ impl Ssh {
             Ok(scratch)
         };
         let scratch =
-            write().map_err(|error| format!("{} can't be written: {error}", self.folder.display()))?;
+            write().map_err(|error| format!("failed to write {}: {error}", self.folder.display()))?;
         command.current_dir(&scratch.0).args([
             "-i",
             "key",
@@ -238,20 +238,22 @@ impl Ssh {
         let (host, files) = (&self.address.host, self.known_hosts().join(" or "));
         if remarks.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
             return format!(
-                "{host} shows another host key than {files} has; ask its owner whether it has changed, and only then replace the line"
+                "the host key of {host} does not match the one in {files}; replace the line only after \
+                 the host's owner confirms the change"
             );
         }
         if remarks.contains("host key is known for") {
-            let line = self.host_key().await.unwrap_or_else(|| format!("what `ssh-keyscan {host}` prints"));
+            let line = self.host_key().await.unwrap_or_else(|| format!("the output of `ssh-keyscan {host}`"));
             return format!(
-                "the host key of {host} is not known; if its owner confirms it, add this line to {files}: {line}"
+                "the host key of {host} is unknown; if the host's owner confirms it, add this line to \
+                 {files}: {line}"
             );
         }
         let lines: Vec<&str> = remarks.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let told = lines[lines.len().saturating_sub(TOLD_LINES)..].join(" ");
         match told.contains("Permission denied (") {
-            true => format!("{told} Look at username, key and passphrase in ssh_key"),
-            false if told.is_empty() => "ssh has failed without a word".to_owned(),
+            true => format!("{told} Check username, key and passphrase in ssh_key"),
+            false if told.is_empty() => "ssh failed without an error message".to_owned(),
             false => told,
         }
     }
@@ -271,12 +273,12 @@ impl Ssh {
 async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<Bytes, String>, String> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(|error| {
-        format!("the program ssh can't be started: {error}; install OpenSSH's client, or use https://")
+        format!("failed to start ssh: {error}; install the OpenSSH client, or use https://")
     })?;
     let (Some(mut stdin), Some(stdout), Some(stderr)) =
         (child.stdin.take(), child.stdout.take(), child.stderr.take())
     else {
-        return Err("ssh has no pipes".to_owned());
+        return Err("failed to open the pipes of ssh".to_owned());
     };
     let write = async move {
         // If the program does not read its input, its standard error has the reason.
@@ -291,7 +293,7 @@ async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<B
 async fn read(from: impl AsyncRead + Unpin, limit: usize) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     from.take(limit as u64 + 1).read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
-    if bytes.len() > limit { Err(format!("the server sends more than {limit} bytes")) } else { Ok(bytes) }
+    if bytes.len() > limit { Err(format!("the response exceeds {limit} bytes")) } else { Ok(bytes) }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub(super) fn check_out(
     keep: Option<Vec<String>>,
 ) -> Result<(), String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
-    let id = parsed(commit).ok_or("the server names no commit")?;
+    let id = parsed(commit).ok_or("the server returned an invalid commit ID")?;
     let text =
         objects.get(&id, Kind::Commit).ok_or_else(|| format!("the repository has no commit {commit}"))?;
     // `tree <id>` is the first line.
@@ -39,22 +39,22 @@ pub(super) fn check_out(
 
 fn write(objects: &Objects, tree: &Id, folder: &Path, depth: usize) -> Result<(), String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
-    let mut rest = objects.get(tree, Kind::Tree).ok_or("the server left out a folder")?;
+    let mut rest = objects.get(tree, Kind::Tree).ok_or("the packfile is missing a directory")?;
     fs::create_dir_all(folder).map_err(at)?;
     while let Some((Entry { mode, name, id }, after)) = entry(rest) {
         rest = after;
-        let name = std::str::from_utf8(name).map_err(|_| "a file's name is not UTF-8")?;
+        let name = std::str::from_utf8(name).map_err(|_| "a file name is not valid UTF-8")?;
         if name.contains(['/', '\0']) || ["", ".", "..", ".git"].contains(&&*name.to_lowercase()) {
-            return Err(format!("the repository has a file that may not be written: {name:?}"));
+            return Err(format!("the repository contains an unsafe file name: {name:?}"));
         }
         match mode {
             b"40000" if depth < MAX_DEPTH => write(objects, id, &folder.join(name), depth + 1)?,
             b"100644" | b"100755" | b"100664" => {
-                let data = objects.get(id, Kind::Blob).ok_or("the server left out a file")?;
+                let data = objects.get(id, Kind::Blob).ok_or("the packfile is missing a file")?;
                 fs::write(folder.join(name), data).map_err(at)?;
             }
             // Symbolic links could point outside the checkout, and submodules are not fetched.
-            _ => tracing::debug!(name, "links and submodules are left out"),
+            _ => tracing::debug!(name, "skipping a symbolic link or submodule"),
         }
     }
     Ok(())

@@ -23,7 +23,11 @@ pub(super) fn of(storage: &Path) -> String {
     let written = fs::create_dir_all(storage).and_then(|()| fs::write(&path, seed.to_string()));
     if let Err(error) = written {
         let (file, error) = (path.display().to_string(), error.to_string());
-        tracing::warn!(file, error, "can't keep the ID, so servers see another collector after each start");
+        tracing::warn!(
+            file,
+            error,
+            "failed to persist the collector ID; servers will see a new collector after each restart"
+        );
     }
     id
 }
@@ -33,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_stays_and_that_of_alloy_is_taken_over() {
+    fn id_is_persisted_and_alloy_id_is_reused() {
         let folder = tempfile::tempdir().unwrap();
         let id = of(folder.path());
         assert_eq!((id.len(), of(folder.path())), (36, id));

@@ -92,7 +92,7 @@ impl Server {
 
     async fn call<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
         let called = timeout(PATIENCE, self.answer(method, request)).await;
-        let called = called.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")));
+        let called = called.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}")));
         called.map_err(|error| format!("{} {method}: {error}", self.url))
     }
 
@@ -109,7 +109,7 @@ impl Server {
         if status != StatusCode::OK {
             return Err(refusal(status, &body));
         }
-        A::decode(body).map_err(|error| format!("the answer is none of this service: {error}"))
+        A::decode(body).map_err(|error| format!("failed to decode the response: {error}"))
     }
 }
 

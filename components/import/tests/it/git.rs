@@ -60,7 +60,7 @@ fn start(server: &Server, body: &str) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn branches_are_followed_and_tags_and_commits_stay() {
+async fn branches_are_followed_and_tags_and_commits_are_pinned() {
     let folder = tempfile::tempdir().unwrap();
     let root = folder.path().to_owned();
     let repository = root.join("r");
@@ -93,7 +93,7 @@ async fn branches_are_followed_and_tags_and_commits_stay() {
     let mut branch = start(&server, "path = \"lib\"\nrevision = \"main\"");
     branch.next().await;
     let two = offered(&branch);
-    assert_eq!(two.files.len(), 1, "a folder is its own files");
+    assert_eq!(two.files.len(), 1, "only the directory's own files must be imported");
     assert!(two.files[0].0 == "lib/a.alloy" && two.files[0].1.ends_with("line 1999\ntwo"));
     assert_eq!(std::fs::read_to_string(Path::new(&two.directory).join("lib/deep/b.alloy")).unwrap(), "two");
     for revision in ["v1", &first] {
@@ -109,26 +109,26 @@ async fn branches_are_followed_and_tags_and_commits_stay() {
     let url = server.url("/old").replace("http://", "http://me:pw@");
     let body = format!("repository = {url:?}\npath = \"/\"");
     let moved = Running::start(import_components::COMPONENTS, "import.git", &body).unwrap();
-    let told = moved.until("unhealthy", "holds no *.alloy files").await;
+    let told = moved.until("unhealthy", "contains no *.alloy files").await;
     assert!(!told.contains("pw@"), "{told}");
 
     start(&server, "path = \"lib\"\nrevision = \"nowhere\"")
-        .until("unhealthy", "no branch, tag or commit \"nowhere\"")
+        .until("unhealthy", "unknown branch, tag or commit \"nowhere\"")
         .await;
     start(&server, "path = \"../x\"").until("unhealthy", "../x is not in the repository").await;
     let stranger = format!("repository = {:?}\npath = \"lib\"", server.url("/r"));
     let stranger = Running::start(import_components::COMPONENTS, "import.git", &stranger).unwrap();
-    stranger.until("unhealthy", "401 Unauthorized; look at the URL, and at basic_auth").await;
+    stranger.until("unhealthy", "401 Unauthorized; check the URL, and basic_auth").await;
 }
 
 #[test]
-fn what_does_not_go_together_is_refused_with_the_remedy() {
+fn invalid_arguments_are_rejected_with_a_remedy() {
     for (repository, login, remedy) in [
         ("/srv/b.git", "", "write https://HOST/PATH.git"),
         ("git://h/b", "", "write https://HOST/PATH.git"),
         ("git@h:b", "basic_auth { }", "or use ssh_key"),
         ("https://h/b", "ssh_key { }", "USER@HOST:PATH.git"),
-        ("git@h:b", "ssh_key { username = \"-v\" }", "no - in front"),
+        ("git@h:b", "ssh_key { username = \"-v\" }", "must not start with -"),
     ] {
         let body = format!("repository = {repository:?}\npath = \"x\"\n{login}");
         let error = Running::start(import_components::COMPONENTS, "import.git", &body).err().unwrap();

@@ -17,7 +17,7 @@ fn start(url: &str) -> Running {
 }
 
 #[tokio::test]
-async fn a_text_comes_when_it_is_there_and_once_for_each_change() {
+async fn definitions_are_exported_once_per_change() {
     let text = Arc::new(Mutex::new(None::<&str>));
     let shared = text.clone();
     let server = Server::start(move |request| match *shared.lock() {
@@ -41,8 +41,10 @@ async fn a_text_comes_when_it_is_there_and_once_for_each_change() {
     assert_eq!(first.directory, server.url("/lib/"));
     running.until("healthy", "got definitions").await;
     drop(server.take());
-    testkit::until("it asks again", || server.take().iter().any(|asked| asked.headers()["x-me"] == "1"))
-        .await;
+    testkit::until("the component polls again", || {
+        server.take().iter().any(|asked| asked.headers()["x-me"] == "1")
+    })
+    .await;
     assert!(running.is_quiet());
     *text.lock() = Some("two");
     running.next().await;

@@ -21,7 +21,7 @@ fn told(remote: &ConfigServer) -> (Vec<(i32, String)>, Vec<String>) {
 }
 
 #[tokio::test]
-async fn the_server_hears_who_asks_and_what_has_become_of_its_text() {
+async fn registers_and_reports_status_and_effective_config() {
     let remote = ConfigServer::start("one").await;
     let body = format!(
         "url = {:?}\nid = \"me\"\nname = \"My collector\"\nattributes = {{\"env\" = \"test\"}}\npoll_frequency = \"10s\"",
@@ -37,15 +37,15 @@ async fn the_server_hears_who_asks_and_what_has_become_of_its_text() {
 
     // The result of loading is reported immediately, long before the next poll is due.
     offered(&running).verdict.send_replace(Verdict::Refused("line 1 is wrong".to_owned()));
-    until("the refusal is told", || {
+    until("the rejection is reported", || {
         told(&remote).0.last().is_some_and(|(status, _)| *status == Status::Failed as i32)
     })
     .await;
     assert_eq!(told(&remote).0.last().unwrap().1, "line 1 is wrong");
     running.until("unhealthy", "line 1 is wrong").await;
     offered(&running).verdict.send_replace(Verdict::Adopted);
-    until("the text is told", || told(&remote).1 == ["one"]).await;
-    running.until("healthy", "got the configuration").await;
+    until("the effective configuration is reported", || told(&remote).1 == ["one"]).await;
+    running.until("healthy", "fetched the configuration").await;
     let is_successful =
         |line: &str| line.starts_with("remotecfg_last_load_successful{") && line.ends_with(" 1");
     assert!(running.metrics().lines().any(is_successful), "{}", running.metrics());
@@ -55,7 +55,7 @@ async fn the_server_hears_who_asks_and_what_has_become_of_its_text() {
 }
 
 #[tokio::test]
-async fn without_an_address_nothing_is_asked_and_errors_of_the_server_are_shown() {
+async fn idle_without_url_and_unhealthy_on_server_errors() {
     let idle = Running::start(import_components::COMPONENTS, "remotecfg", "").unwrap();
     idle.until("healthy", "no url is set").await;
     let server = testkit::server::Server::start(|_| {
@@ -68,7 +68,7 @@ async fn without_an_address_nothing_is_asked_and_errors_of_the_server_are_shown(
 }
 
 #[test]
-fn intervals_and_names_are_checked() {
+fn poll_frequency_and_attribute_names_are_validated() {
     let start = |body: &str| Running::start(import_components::COMPONENTS, "remotecfg", body).err().unwrap();
     assert!(start("poll_frequency = \"9s\"").contains("at least \"10s\""));
     assert!(start("attributes = {\"collector.os\" = \"plan9\"}").contains("reserved"));

@@ -30,7 +30,7 @@ fn replace(path: &Path, text: &str) {
 }
 
 #[tokio::test]
-async fn the_content_is_there_from_the_start_and_follows_the_file() {
+async fn content_is_exported_at_start_and_follows_changes() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a");
     fs::write(&path, "one\n").unwrap();
@@ -47,7 +47,7 @@ async fn the_content_is_there_from_the_start_and_follows_the_file() {
 }
 
 #[tokio::test]
-async fn the_content_is_the_same_whatever_editor_saved_it() {
+async fn byte_order_marks_and_utf16_are_decoded() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a");
     for saved in [&b"\xef\xbb\xbfone\n"[..], b"\xff\xfeo\0n\0e\0\n\0", b"\xfe\xff\0o\0n\0e\0\n"] {
@@ -59,7 +59,7 @@ async fn the_content_is_the_same_whatever_editor_saved_it() {
 }
 
 #[tokio::test]
-async fn a_file_that_cannot_be_read_leaves_the_content_and_is_told() {
+async fn read_error_keeps_content_and_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a");
     fs::write(&path, "one").unwrap();
@@ -68,8 +68,8 @@ async fn a_file_that_cannot_be_read_leaves_the_content_and_is_told() {
     running.until("unhealthy", "failed to read file").await;
     fs::write(folder.path().join("b"), [0xff]).unwrap();
     fs::rename(folder.path().join("b"), &path).unwrap();
-    running.until("unhealthy", "it is neither UTF-8 nor UTF-16 text").await;
-    assert!(running.is_quiet(), "the content of before stays");
+    running.until("unhealthy", "the file is neither UTF-8 nor UTF-16 text").await;
+    assert!(running.is_quiet(), "the previous content is kept");
     replace(&path, "back");
     assert_eq!(changed(&mut running).await.expose(), "back");
     running.until("healthy", "read file").await;
@@ -77,7 +77,7 @@ async fn a_file_that_cannot_be_read_leaves_the_content_and_is_told() {
 }
 
 #[tokio::test]
-async fn a_secret_stays_one_and_the_mark_can_be_changed() {
+async fn is_secret_hides_content_and_can_be_updated() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a");
     fs::write(&path, "hunter2").unwrap();
@@ -90,7 +90,7 @@ async fn a_secret_stays_one_and_the_mark_can_be_changed() {
 }
 
 #[tokio::test]
-async fn polling_alone_sees_changes_too() {
+async fn poll_detector_detects_changes() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a");
     fs::write(&path, "one").unwrap();
@@ -101,7 +101,7 @@ async fn polling_alone_sees_changes_too() {
 }
 
 #[tokio::test]
-async fn another_file_is_followed_after_an_update() {
+async fn new_filename_is_watched_after_update() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (path, next) = (folder.path().join("a"), other.path().join("b"));
     fs::write(&path, "one").unwrap();
@@ -114,7 +114,7 @@ async fn another_file_is_followed_after_an_update() {
 }
 
 #[tokio::test]
-async fn wrong_arguments_and_missing_files_are_refused() {
+async fn invalid_arguments_and_missing_files_are_rejected() {
     for (body, part) in [
         ("", "filename"),
         ("filename = \"/no/such/file\"", "failed to read file: /no/such/file"),

@@ -199,13 +199,13 @@ impl AllowText {
         let is_all = match &*self.condition.to_lowercase() {
             "" | "or" | "||" => false,
             "and" | "&&" => true,
-            other => return Err(format!("the condition {other:?} is neither OR nor AND")),
+            other => return Err(format!("unknown condition {other:?}; expected OR or AND")),
         };
         let target = match &*self.target.to_lowercase() {
             "" | "secret" => Target::Secret,
             "match" => Target::Match,
             "line" => Target::Line,
-            other => return Err(format!("regexTarget {other:?} is none of secret, match and line")),
+            other => return Err(format!("unknown regexTarget {other:?}; expected secret, match or line")),
         };
         let regexes = self.regexes.iter().map(|regex| compile(regex)).collect::<Result<_, _>>()?;
         let stopwords = self.stopwords.iter().map(|word| word.to_lowercase()).collect();

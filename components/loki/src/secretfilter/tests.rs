@@ -15,7 +15,7 @@ fn filter(arguments: &str) -> Result<(SecretFilter, Setup), String> {
 }
 
 #[test]
-fn keys_of_services_are_hidden_and_other_text_is_not() {
+fn service_keys_are_redacted_and_other_text_is_kept() {
     let (filter, setup) = filter("redact_with = \"<$SECRET_NAME>\"\norigin_label = \"app\"").unwrap();
     let (letters, hex) = ("aB3dE5gH7".repeat(12), "0123456789abcdef".repeat(5));
     for (line, expected) in [
@@ -54,7 +54,7 @@ fn keys_of_services_are_hidden_and_other_text_is_not() {
 }
 
 #[test]
-fn a_part_of_a_secret_can_stay() {
+fn redact_percent_keeps_a_prefix() {
     let line = format!("x=ghp_{}", "aB3d".repeat(9));
     let shown = |arguments| filter(arguments).unwrap().0.filter(&line, "").line.into_owned();
     assert_eq!(shown(""), "x=ghp_aB3d...");
@@ -64,7 +64,7 @@ fn a_part_of_a_secret_can_stay() {
 }
 
 #[test]
-fn rules_of_gitleaks_are_read_as_it_reads_them() {
+fn gitleaks_config_is_interpreted_as_in_gitleaks() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rules.toml");
     let load = |text: &str| {
@@ -85,7 +85,7 @@ fn rules_of_gitleaks_are_read_as_it_reads_them() {
         ("[[rules]\n", "rules.toml: TOML parse error at line 1"),
         (
             "[[rules]]\nid = \"a\"\nregex = 'a'\n[[allowlists]]\nregexTarget = 'x'",
-            "regexTarget \"x\" is none of",
+            "unknown regexTarget \"x\"; expected",
         ),
     ] {
         let error = load(text).map(|_| ()).unwrap_err();
@@ -94,7 +94,7 @@ fn rules_of_gitleaks_are_read_as_it_reads_them() {
 }
 
 #[test]
-fn a_line_that_takes_too_long_is_named_or_dropped() {
+fn timed_out_line_is_labeled_or_dropped() {
     let (filter, setup) = filter("processing_timeout = \"1ns\"").unwrap();
     assert!(filter.filter("a token=x", "").is_late);
     assert!(setup.metrics().text().contains("loki_secretfilter_lines_timed_out_total"));

@@ -165,7 +165,10 @@ impl Log for ContainerLog {
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
             Err(error) if error.contains(NO_LOG) => {
                 let name = container.name.trim_start_matches('/');
-                tracing::warn!(container = name, "its logging driver keeps no log to read: it is left out");
+                tracing::warn!(
+                    container = name,
+                    "skipping a container whose logging driver does not support reading"
+                );
                 return Ok(None);
             }
             frames => frames?,
@@ -398,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn long_lines_are_joined_as_they_were_written() {
+    fn split_lines_are_reassembled() {
         let long = "€".repeat(14_000);
         for (has_terminal, end) in [(false, "\n"), (true, "\r\n")] {
             let written = format!("{long}{end}");
@@ -414,7 +417,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_partial_line_is_released_although_the_container_keeps_running() {
+    async fn partial_line_is_released_while_the_container_runs() {
         for has_terminal in [false, true] {
             let mut joining = joining(has_terminal);
             let text = format!("2026-01-01T00:00:00Z {}", "x".repeat(PIECE));

@@ -110,7 +110,7 @@ impl Component for Gelf {
             )?,
             dropped: warning(
                 "collector_source_gelf_dropped_datagrams_total",
-                "Datagrams that were dropped as there was no room further down.",
+                "Datagrams dropped because of downstream backpressure.",
                 "dropped GELF datagrams because the pipeline is full",
             )?,
         };
@@ -146,7 +146,7 @@ impl Component for Gelf {
 fn listen(address: &str) -> Result<Datagrams, String> {
     Datagrams::listen(address).map_err(|error| {
         format!(
-            "can't listen on {address}: {error}; set listen_address to an address of this machine that is free"
+            "failed to listen on {address}: {error}; set listen_address to a free address of this machine"
         )
     })
 }
@@ -185,7 +185,7 @@ impl Gelf {
                 Ok(added) => bytes += added,
                 Err(error) => {
                     self.errors.add(1);
-                    tracing::debug!(error, "a message of Graylog's format can't be read");
+                    tracing::debug!(error, "failed to parse a GELF message");
                 }
             }
             if bytes >= BATCH_BYTES {
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_become_messages_in_whatever_order_they_come() {
+    fn chunks_are_reassembled_in_any_order() {
         let (mut partial, dropped) = partial();
         assert_eq!(partial.add(b"{}".to_vec()), Some(b"{}".to_vec()));
         assert_eq!(partial.add(chunk(1, 1, 2, b"b")), None);
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn under_backpressure_datagrams_are_counted_as_dropped_and_health_shows_it() {
+    async fn backpressure_drops_datagrams_and_reports_unhealthy() {
         let lines = CollectedLines::default();
         let (mut gelf, setup) = gelf(lines.clone());
         lines.queue().set_room(Room::Full);

@@ -27,7 +27,7 @@ const BATCH: usize = 1000;
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
 const REMOVED: &[u8] = b"unable to retrieve container logs";
 /// The error of a response that ended early.
-const BROKEN: &str = "the connection broke";
+const BROKEN: &str = "the connection was interrupted";
 /// The delay before checking a container whose log has ended.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -131,7 +131,9 @@ impl ContainerLog {
     pub(super) fn new(api: &Arc<Api>, labels: &Labels) -> Result<Self, String> {
         let label = |own: &str, found: &str| {
             let value = labels.get(own).or_else(|| labels.get(found)).map(str::to_owned);
-            value.ok_or_else(|| format!("target {labels} has neither {own} nor {found}: is it of a pod?"))
+            value.ok_or_else(|| {
+                format!("target {labels} has neither {own} nor {found}; only pod targets are supported")
+            })
         };
         Ok(Self {
             api: api.clone(),
@@ -392,7 +394,10 @@ impl Reading {
             }
         };
         let Some(time) = time else {
-            return Err(format!("instead of a line came: {}", text.chars().take(300).collect::<String>()));
+            return Err(format!(
+                "expected a timestamped log line, got: {}",
+                text.chars().take(300).collect::<String>()
+            ));
         };
         self.goes_on = self.lines.is_cut().then_some(time);
         self.received = self.received.max(Some(time));
@@ -454,8 +459,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_container_that_has_not_begun_is_no_error_and_long_lines_come_in_parts_that_are_always_the_same()
-     {
+    async fn waiting_container_is_no_error_and_long_lines_split_stably() {
         let server = ApiServer::start().await;
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url().parse().unwrap(), client });
@@ -503,7 +507,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_pod_decides_whether_a_log_that_is_refused_is_asked_for_again() {
+    async fn pod_status_decides_whether_a_rejected_log_is_retried() {
         let server = Server::start(|request| match request.uri().path().rsplit("/pods/").next().unwrap() {
             "new" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Pending"}}"#),
             "evicted" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Failed"}}"#),

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_written_as_alloy_writes_them() {
+    fn event_lines_match_alloy() {
         assert_eq!(
             text(Format::Logfmt),
             "name=web kind=Pod objectAPIversion=v1 objectRV=9 eventRV=17 reportinginstance=n1 reportingcontroller=kubelet \

@@ -48,6 +48,6 @@ pub struct WindowsEvent;
 impl Absent for WindowsEvent {
     const NAME: &'static str = "loki.source.windowsevent";
     const WHY: Why =
-        Why::Elsewhere("the event log is there on Windows only; here this component does nothing");
+        Why::Elsewhere("the event log exists only on Windows; this component does nothing on this platform");
     type Arguments = Arguments;
 }

@@ -137,7 +137,8 @@ impl Endpoint {
         if self.min_backoff_period > self.max_backoff_period {
             return Err("min_backoff_period must not be greater than max_backoff_period".to_owned());
         }
-        http::HeaderValue::from_str(&self.tenant_id).map_err(|_| "tenant_id can't be sent in a header")?;
+        http::HeaderValue::from_str(&self.tenant_id)
+            .map_err(|_| "tenant_id is not a valid HTTP header value")?;
         self.disk_queue.validate()?;
         self.http_client.check_tls()?;
         sink::headers(&self.headers).map(drop)

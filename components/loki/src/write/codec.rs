@@ -1,8 +1,8 @@
 //! The disk format of blocks in a `delivery` queue. Each record is self-contained, and integers are
 //! little-endian:
 //!
-//! kind u8 = 5 │ record u64 │ way u64 │ newest i64 │ entries u32 │ streams u32 │ plain u32 │
-//! length of the tenant u32 │ tenant │ packed
+//! kind u8 = 5 │ record u64 │ shard u64 │ newest i64 │ entries u32 │ streams u32 │ plain u32 │
+//! length of the tenant u32 │ tenant │ compressed lines
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, Head, Malformed, Records};
@@ -70,7 +70,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_block_comes_back_from_disk_as_it_was() {
+    fn block_round_trips_through_disk() {
         let folder = tempfile::tempdir().unwrap();
         let content = |way| Content {
             way,
@@ -97,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_panic(content in proptest::collection::vec(any::<u8>(), 0..100)) {
+        fn arbitrary_bytes_do_not_panic(content in proptest::collection::vec(any::<u8>(), 0..100)) {
             let _ = split(&content);
             let _ = split(&[&[KIND], &*content].concat());
         }

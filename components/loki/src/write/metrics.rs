@@ -71,7 +71,7 @@ impl Metrics {
             )?,
             latency: metrics.histograms(
                 "loki_write_entry_propagation_latency_seconds",
-                "Time from when a log entry was taken until it was sent or dropped.",
+                "Time from receiving a log entry until it was sent or dropped.",
                 &labels,
                 &LATENCIES,
             )?,

@@ -155,7 +155,7 @@ impl Loki {
         headers.extend(tenant.map(|tenant| (ORG_ID, tenant)));
         let within = self.options.remote_timeout;
         let answer = timeout(within, self.poster.post(headers, body)).await;
-        answer.unwrap_or_else(|_| Err(format!("no answer within {} s", within.as_secs_f64())))
+        answer.unwrap_or_else(|_| Err(format!("no response within {} s", within.as_secs_f64())))
     }
 
     /// Returns the `tenant` label for lines without a tenant. A tenant from `headers` may be secret.

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_counted_only_where_loki_tells_of_all() {
+    fn rejected_lines_are_counted_only_from_complete_errors() {
         let old = "entry for stream '{a=\"b\"}' has timestamp too old: 2020-01-01T00:00:00Z";
         let label = "stream '{a=\"b\"}' has label value too long: 'b'";
         for (text, expected) in [

@@ -132,21 +132,21 @@ fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
 }
 
 #[tokio::test]
-async fn what_may_work_later_is_sent_again_and_what_loki_refuses_is_not() {
+async fn retryable_failures_are_retried_and_rejections_are_not() {
     let (_server, receiver, url) = receiver(&[500, 429, 401, 400]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, setup) = write(folder.path(), &url, "");
     let (receipt, told) = receipt();
     send(&to, &[("app", "web")], &["x"], &receipt);
     receipt.settle();
-    assert_eq!(*told.lock(), None, "the block has a part of it");
+    assert_eq!(*told.lock(), None, "the block still holds the receipt");
     assert_eq!(end(component).await, (0, 0));
     assert_eq!((receiver.answered.load(Ordering::SeqCst), *told.lock()), (4, Some(true)));
     drop(setup);
 }
 
 #[tokio::test]
-async fn the_latency_of_each_line_counts_from_when_it_was_taken() {
+async fn latency_is_measured_from_receipt_of_each_line() {
     let (_server, _, url) = receiver(&[]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, setup) = write(folder.path(), &url, "");
@@ -160,7 +160,7 @@ async fn the_latency_of_each_line_counts_from_when_it_was_taken() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_too_large_is_sent_in_parts() {
+async fn oversized_request_is_split() {
     let (_server, receiver, url) = receiver(&[413]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, _) = write(folder.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
@@ -174,7 +174,7 @@ async fn a_request_that_is_too_large_is_sent_in_parts() {
 }
 
 #[tokio::test]
-async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
+async fn oversized_line_does_not_drop_the_rest_of_its_block() {
     let server = testkit::server::Server::start(|request| {
         let is_too_large = snap::raw::decompress_len(request.body()).unwrap() > 20_000;
         testkit::server::answer(if is_too_large { 413 } else { 204 }, "")
@@ -193,7 +193,7 @@ async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
 }
 
 #[tokio::test]
-async fn what_is_not_delivered_waits_on_disk_for_the_next_start() {
+async fn undelivered_lines_stay_on_disk_for_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     let (mut component, to, setup) = write(folder.path(), "http://127.0.0.1:1/push", "");
     send(&to, &[("app", "web")], &["x", "y"], &Receipt::default());
@@ -201,7 +201,7 @@ async fn what_is_not_delivered_waits_on_disk_for_the_next_start() {
     let corrected = format!("endpoint {{\nurl = {url:?}\n}}");
     component.update(syntax::decode_str(&corrected, &Scope::new()).unwrap(), &setup).await;
     assert_eq!(end(component).await, (0, 0));
-    assert_eq!(receiver.heads.lock().len(), 1, "what waited follows the endpoint");
+    assert_eq!(receiver.heads.lock().len(), 1, "queued lines must be sent to the updated endpoint");
     let (component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
     send(&to, &[("app", "web")], &["z"], &Receipt::default());
     let left = component.shutdown(Duration::ZERO).await;
@@ -220,7 +220,7 @@ fn noise(seed: &mut u64, bytes: usize) -> String {
 }
 
 #[tokio::test]
-async fn a_source_that_flushes_does_not_wait_for_open_blocks() {
+async fn flush_seals_open_blocks_immediately() {
     let folder = tempfile::tempdir().unwrap();
     // The component is not running, so no tick seals the block. The endpoint is down, so it goes to disk.
     let (_component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
@@ -233,14 +233,14 @@ async fn a_source_that_flushes_does_not_wait_for_open_blocks() {
 }
 
 #[tokio::test]
-async fn when_the_disk_is_full_sources_are_asked_to_wait() {
+async fn full_disk_queue_applies_backpressure() {
     for (block, room) in [("", Room::Full), ("queue_config {\nblock_on_overflow = true\n}", Room::Blocked)] {
         let folder = tempfile::tempdir().unwrap();
         let disk = format!("{block}\ndisk_queue {{\nmax_bytes = 8388608\n}}");
         let (component, to, setup) = write(folder.path(), "http://127.0.0.1:1/push", &disk);
         let (mut seed, mut sent) = (1, 0);
         while to.room(()) == Room::Free {
-            assert!(sent < 1000, "there is always room");
+            assert!(sent < 1000, "backpressure was never applied");
             send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
             sent += 1;
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -258,14 +258,14 @@ async fn when_the_disk_is_full_sources_are_asked_to_wait() {
 }
 
 #[tokio::test]
-async fn a_burst_is_stopped_before_it_is_more_than_the_disk_takes() {
+async fn burst_is_stopped_before_it_exceeds_the_disk_queue() {
     let folder = tempfile::tempdir().unwrap();
     let (component, to, _) =
         write(folder.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
     let (mut seed, mut sent) = (1, 0);
     // Do not yield, so that nothing is written in the meantime.
     while to.room(()) == Room::Free {
-        assert!(sent < 32, "there is room for more than the disk takes");
+        assert!(sent < 32, "the queue accepted more than the disk can hold");
         send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
         sent += 1;
     }
@@ -281,7 +281,7 @@ fn value(setup: &Setup, name: &str, label: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn the_lines_of_a_tenant_outlast_a_rate_limit_or_a_denial() {
+async fn tenant_lines_survive_rate_limits_and_denials() {
     for status in [403, 429] {
         let (_server, _, url) = receiver(&[status; 25]);
         let folder = tempfile::tempdir().unwrap();
@@ -334,17 +334,21 @@ async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
 }
 
 #[tokio::test]
-async fn lines_wait_where_the_endpoint_lacks_its_tenant() {
+async fn lines_are_retried_while_the_tenant_is_unauthorized() {
     let (_server, receiver, url) = receiver(&[401; 15]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, _) = write(folder.path(), &url, "max_backoff_period = \"10ms\"");
     send(&to, &[("app", "web")], &["x"], &Receipt::default());
     assert_eq!(end(component).await, (0, 0));
-    assert_eq!(receiver.answered.load(Ordering::SeqCst), 16, "sent again until it is taken");
+    assert_eq!(
+        receiver.answered.load(Ordering::SeqCst),
+        16,
+        "the request must be retried until it is accepted"
+    );
 }
 
 #[tokio::test]
-async fn an_endpoint_goes_on_if_its_successor_can_have_no_client() {
+async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
     let (_server, receiver, url) = receiver(&[]);
     let decode = |more: &str| {
         syntax::decode_str::<Arguments>(&format!("endpoint {{\nurl = {url:?}\n{more}\n}}"), &Scope::new())

@@ -48,8 +48,10 @@ impl Match {
     fn check(&self) -> Result<(), String> {
         Selector::parse(&self.selector)?;
         match (self.action, self.stage.is_empty()) {
-            (Action::Keep, true) => Err("match with action = \"keep\" needs a stage".to_owned()),
-            (Action::Drop, false) => Err("match with action = \"drop\" can't have stages".to_owned()),
+            (Action::Keep, true) => {
+                Err("match with action = \"keep\" requires at least one stage".to_owned())
+            }
+            (Action::Drop, false) => Err("match with action = \"drop\" cannot have stages".to_owned()),
             _ => Ok(()),
         }
     }
@@ -142,10 +144,10 @@ impl Drop {
             );
         }
         if !self.value.is_empty() && !self.expression.is_empty() {
-            return Err("value and expression can't both be set".to_owned());
+            return Err("value and expression are mutually exclusive".to_owned());
         }
         if !self.value.is_empty() && self.source.is_empty() {
-            return Err("value needs a source".to_owned());
+            return Err("value requires source".to_owned());
         }
         compile(&self.expression).map(drop)
     }
@@ -209,7 +211,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn some_lines_have_stages_of_their_own() {
+    fn match_runs_nested_stages_on_selected_lines() {
         let stages = r#"
             stage.json { expressions = {app = "", x = ""} }
             stage.match {
@@ -233,7 +235,9 @@ mod tests {
         assert!(out.metrics().contains("loki_process_dropped_lines_total{reason=\"inner\"} 1"));
         assert!(out.metrics().contains("loki_process_dropped_lines_total{reason=\"match_stage\"} 1"));
         assert!(out.is_settled());
-        assert!(refused("stage.match { selector = \"{a=\\\"b\\\"}\" }").contains("needs a stage"));
+        assert!(
+            refused("stage.match { selector = \"{a=\\\"b\\\"}\" }").contains("requires at least one stage")
+        );
     }
 
     #[test]

@@ -261,7 +261,7 @@ mod tests {
     use crate::testing::run;
 
     #[test]
-    fn lines_of_container_runtimes_are_taken_apart() {
+    fn cri_lines_are_parsed_and_reassembled() {
         let lines = [
             "2019-01-01T01:00:00.000000001Z stderr P i'm a log with ",
             "2019-01-01T01:00:00.000000002Z stdout F another",
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_cut_and_only_so_many_are_kept() {
+    fn partial_lines_are_truncated_and_limited() {
         let part = |stream: &str| format!("2019-01-01T01:00:00Z {stream} P 12345");
         let out = run(
             "stage.cri {\nmax_partial_lines = 1\nmax_partial_line_size = 7\nmax_partial_line_size_truncate = true\n}",
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_dockers_files_are_taken_apart() {
+    fn docker_lines_are_parsed() {
         let lines = [
             r#"{"log":"one \"two\"\n","stream":"stderr","time":"2019-04-30T02:12:41.8443515Z"}"#,
             r#"{"message":"three"}"#,

@@ -80,7 +80,7 @@ impl GeoIp {
         let lookup = |(name, expression): (&String, &Option<String>)| {
             let text = super::labels::source(name, expression);
             let compiled =
-                jmespath::compile(text).map_err(|_| format!("expression {text:?} is no JMESPath"))?;
+                jmespath::compile(text).map_err(|_| format!("invalid JMESPath expression {text:?}"))?;
             Ok((name.clone(), compiled))
         };
         self.custom_lookups.iter().map(lookup).collect()
@@ -88,7 +88,7 @@ impl GeoIp {
 
     pub(super) fn build(&self, _: &Tools<'_>) -> Result<Locating, BuildError> {
         let reader = Reader::open_readfile(&self.db)
-            .map_err(|error| BuildError::new(format!("db {} can't be read: {error}", self.db)))?;
+            .map_err(|error| BuildError::new(format!("failed to read db {}: {error}", self.db)))?;
         Ok(Locating {
             reader,
             source: self.source.clone(),

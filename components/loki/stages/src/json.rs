@@ -51,7 +51,8 @@ impl Json {
     pub(super) fn remark(&self) -> Option<String> {
         let wrong = self.expressions.values().flatten().find(|expression| is_difference(expression))?;
         Some(format!(
-            "stage.json: {wrong} is a difference and gives nothing; write \"\\\"{wrong}\\\"\" for the field"
+            "stage.json: {wrong} is parsed as a subtraction and extracts nothing; write \
+             \"\\\"{wrong}\\\"\" to select the field"
         ))
     }
 
@@ -76,7 +77,7 @@ impl Json {
                 // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
                 let meant = if is_difference(expression) { "`null`" } else { expression };
                 let search = jmespath::compile(meant).map_err(|error| {
-                    format!("expression {expression:?} is no JMESPath: {}", first_line(&error))
+                    format!("invalid JMESPath expression {expression:?}: {}", first_line(&error))
                 })?;
                 searches.push((name.clone(), search));
             }
@@ -342,7 +343,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn values_of_json_are_extracted() {
+    fn json_values_are_extracted() {
         let lines = [
             r#"{"level":"in\"fo","n":5,"f":1.5e3,"b":true,"o":{"z":[1,null]},"app.kubernetes":{"name":"x"}, "empty":null}"#,
             "no json",
@@ -373,15 +374,15 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_work_is_refused() {
+    fn invalid_arguments_are_rejected() {
         assert_eq!(run("stage.json { expressions = {a = \"b-c\"} }", &["{\"b-c\": 1}"]).lines().len(), 1);
         assert!(refused("stage.json {}").contains("expressions or regex is required"));
-        assert!(refused("stage.json { expressions = {a = \"b[\"} }").contains("is no JMESPath"));
+        assert!(refused("stage.json { expressions = {a = \"b[\"} }").contains("invalid JMESPath expression"));
         assert!(refused("stage.json { regex = \"(\" }").contains("missing closing )"));
     }
 
     #[test]
-    fn half_of_a_character_costs_no_value() {
+    fn lone_surrogate_does_not_prevent_extraction() {
         let stages = "stage.json { expressions = {a = \"\"} }\nstage.output { source = \"a\" }";
         assert_eq!(run(stages, &[r#"{"a":"cut \ud83d"}"#]).lines(), ["cut \u{fffd}"]);
     }

@@ -65,7 +65,7 @@ pub struct StaticLabels {
 
 /// Accepts any non-empty name, because lines may be converted to OTLP, whose attribute names contain dots.
 fn check(values: &BTreeMap<String, Option<String>>) -> Result<(), String> {
-    if values.contains_key("") { Err("a label must have a name".to_owned()) } else { Ok(()) }
+    if values.contains_key("") { Err("a label name must not be empty".to_owned()) } else { Ok(()) }
 }
 
 impl Labels {
@@ -159,7 +159,7 @@ impl Tenant {
     fn check(&self) -> Result<(), String> {
         match [&self.label, &self.source, &self.value].iter().filter(|text| !text.is_empty()).count() {
             1 => Ok(()),
-            _ => Err("one of label, source and value is required, and no more than one".to_owned()),
+            _ => Err("exactly one of label, source and value is required".to_owned()),
         }
     }
 }
@@ -183,7 +183,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn labels_come_and_go() {
+    fn labels_are_added_and_removed() {
         let stages = r#"
             stage.static_labels { values = {b = "1", c = "2", d = "", e = null} }
             stage.label_drop { values = ["app", "x"] }
@@ -199,12 +199,15 @@ mod tests {
             .labels(0),
             r#"{b="1"}"#
         );
-        assert!(refused("stage.static_labels { values = {\"\" = \"1\"} }").contains("must have a name"));
+        assert!(
+            refused("stage.static_labels { values = {\"\" = \"1\"} }")
+                .contains("label name must not be empty")
+        );
         assert!(refused("stage.label_drop { values = [] }").contains("must not be empty"));
     }
 
     #[test]
-    fn the_tenant_is_found() {
+    fn tenant_is_set_from_label_source_or_value() {
         for block in ["label = \"app\"", "source = \"app\"", "value = \"a\""] {
             let out = run(&format!("stage.tenant {{ {block} }}"), &["x"]);
             assert_eq!(out.labels(0), r#"{__tenant_id__="a", app="a"}"#, "{block}");

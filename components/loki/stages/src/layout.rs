@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_in_go() {
+    fn layouts_parse_as_in_go() {
         for (layout, text, expected) in [
             ("Mon Jan _2 15:04:05 2006", "Thu Feb  4 21:00:57 2010", "2010-02-04T21:00:57Z"),
             ("Mon Jan 02 15:04:05 -0700 2006", "Thu Feb 04 21:00:57 -0800 2010", "2010-02-05T05:00:57Z"),
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn an_abbreviation_counts_in_any_season() {
+    fn zone_abbreviation_is_accepted_in_any_season() {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         for (text, expected) in [
             ("2026-10-25 02:30 CEST", "2026-10-25T00:30:00Z"),
@@ -485,7 +485,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(layout in "[0-9JanMonSTZ:.,_ -]{0,20}", text in "[0-9A-Za-z:.,_ +-]{0,20}|.*") {
+        fn arbitrary_text_does_not_panic(layout in "[0-9JanMonSTZ:.,_ -]{0,20}", text in "[0-9A-Za-z:.,_ +-]{0,20}|.*") {
             let _ = Layout::new(&layout).parse(&text, &TimeZone::UTC, NOW);
         }
     }

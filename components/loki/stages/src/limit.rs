@@ -49,7 +49,7 @@ impl Limit {
             return Err("rate and burst must be greater than 0".to_owned());
         }
         if !self.by_label_name.is_empty() && !self.drop {
-            return Err("by_label_name needs drop = true".to_owned());
+            return Err("by_label_name requires drop = true".to_owned());
         }
         Ok(())
     }
@@ -259,7 +259,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn more_lines_than_allowed_are_dropped_or_wait() {
+    fn lines_above_the_rate_are_dropped_or_delayed() {
         let lines = ["x"; 10];
         let out = run("stage.limit {\nrate = 0.001\nburst = 4\ndrop = true\n}", &lines);
         assert_eq!((out.lines().len(), out.is_full()), (4, false));
@@ -277,7 +277,7 @@ mod tests {
         );
         assert!(refused("stage.limit {\nrate = 0\nburst = 1\n}").contains("greater than 0"));
         assert!(
-            refused("stage.limit {\nrate = 1\nburst = 1\nby_label_name = \"a\"\n}").contains("needs drop")
+            refused("stage.limit {\nrate = 1\nburst = 1\nby_label_name = \"a\"\n}").contains("requires drop")
         );
     }
 }

@@ -149,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(text in "[a=\" \\\\ü\n]{0,20}") {
+        fn arbitrary_text_does_not_panic(text in "[a=\" \\\\ü\n]{0,20}") {
             assert!(pairs(&text).count() <= text.len());
         }
     }

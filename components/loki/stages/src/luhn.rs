@@ -114,7 +114,7 @@ mod tests {
     use crate::testing::run;
 
     #[test]
-    fn numbers_of_credit_cards_are_hidden() {
+    fn credit_card_numbers_are_redacted() {
         let lines = [
             "card 4539148803436467, order 4539148803436468",
             "4539-1488-0343-6467 x",

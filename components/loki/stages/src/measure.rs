@@ -103,11 +103,11 @@ impl Common {
 
     fn check(&self) -> Result<(), String> {
         if self.idle() < Duration::from_secs(1) {
-            return Err("max_idle_duration must be greater or equal than 1s".to_owned());
+            return Err("max_idle_duration must be at least 1s".to_owned());
         }
         Desc::new(self.full_name(), "x".to_owned(), Vec::new(), HashMap::new())
             .map(drop)
-            .map_err(|_| format!("{:?} can't be a metric's name", self.full_name()))
+            .map_err(|_| format!("invalid metric name {:?}", self.full_name()))
     }
 
     fn full_name(&self) -> String {
@@ -135,10 +135,10 @@ pub struct CounterBlock {
 impl CounterBlock {
     fn check(&self) -> Result<(), String> {
         if self.match_all && !self.common.value.is_empty() {
-            return Err("match_all and value can't both be set".to_owned());
+            return Err("match_all and value are mutually exclusive".to_owned());
         }
         if self.count_entry_bytes && (!self.match_all || self.action != CounterAction::Add) {
-            return Err("count_entry_bytes needs match_all = true and action = \"add\"".to_owned());
+            return Err("count_entry_bytes requires match_all = true and action = \"add\"".to_owned());
         }
         Ok(())
     }
@@ -182,7 +182,8 @@ impl Measure {
         let metric = |block: &MetricBlock| {
             let common = block.common();
             // Registering the same name again, as on reload, returns the existing metric with its state.
-            let help = if common.description.is_empty() { "Made of log lines." } else { &common.description };
+            let help =
+                if common.description.is_empty() { "Derived from log lines." } else { &common.description };
             let shown = tools.metrics.custom(&common.full_name(), help, |opts| {
                 let desc = Desc::new(opts.name, opts.help, Vec::new(), opts.const_labels)?;
                 Ok(Shown { desc, state: Arc::default() })
@@ -431,7 +432,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn a_metric_goes_with_its_stage_and_another_kind_begins_anew() {
+    fn metric_is_dropped_with_its_stage_and_reset_on_type_change() {
         let setup = crate::testing::setup();
         let process = |metric: &str| {
             let stages = format!("forward_to = []\nstage.metrics {{\n{metric}\n}}");
@@ -444,7 +445,7 @@ mod tests {
         crate::testing::give(&first, &setup, &["a"]);
         let second = process(counter);
         drop(first);
-        assert_eq!(shown(), 1, "it goes on over new arguments");
+        assert_eq!(shown(), 1, "the series must survive a reload");
         let gauge = process("metric.gauge {\nname = \"x\"\naction = \"inc\"\n}");
         drop(second);
         assert_eq!(shown(), 0);
@@ -493,7 +494,7 @@ mod tests {
         }
         assert!(
             refused("stage.metrics {\nmetric.counter {\nname = \"a b\"\naction = \"inc\"\n}\n}")
-                .contains("can't be a metric's name")
+                .contains("invalid metric name")
         );
     }
 }

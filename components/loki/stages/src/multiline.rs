@@ -175,7 +175,7 @@ mod tests {
     use crate::testing::{process, refused, run, setup};
 
     #[test]
-    fn the_clock_runs_only_for_stages_that_wait() {
+    fn timer_runs_only_for_stages_that_buffer() {
         let is_timed = |stages: &str| process(stages, &setup()).tick().is_some();
         let multiline = "stage.multiline { firstline = \"^START\" }";
         assert!(is_timed(multiline) && !is_timed("stage.docker { }"));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_belong_together_are_joined() {
+    fn continuation_lines_are_merged() {
         let lines = ["no start", "START 1", " a\n", " b", "START 2", " c"];
         let out = run("stage.multiline { firstline = \"^START\" }", &lines);
         assert_eq!(out.lines(), ["no start", "START 1\n a\n b", "START 2\n c"]);

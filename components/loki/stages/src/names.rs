@@ -15,7 +15,7 @@ pub fn is_name(text: &str) -> bool {
 pub fn check_names<'a>(mut names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     match names.find(|name| !is_name(name)) {
         Some(name) => Err(format!(
-            "{name:.100?} can't be a label's name: Loki takes letters, digits and _ only",
+            "invalid label name {name:.100?}: Loki allows only letters, digits and _",
             name = model::Short(&name)
         )),
         None => Ok(()),

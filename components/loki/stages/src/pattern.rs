@@ -48,12 +48,13 @@ fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
         {
             if captures.last().is_some_and(|(_, text)| text.is_empty()) {
                 return Err(format!(
-                    "pattern {pattern:?}: there must be a text between <{name}> and what is before"
+                    "pattern {pattern:?}: literal text is required between <{name}> and the previous \
+                     capture"
                 ));
             }
             let name = if name == "_" { "" } else { name };
             if !name.is_empty() && captures.iter().any(|(known, _)| known == name) {
-                return Err(format!("pattern {pattern:?}: <{name}> is there twice"));
+                return Err(format!("pattern {pattern:?}: <{name}> appears twice"));
             }
             captures.push((name.to_owned(), String::new()));
             rest = after;
@@ -63,7 +64,7 @@ fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
         rest = &rest[first.len_utf8()..];
     }
     if captures.iter().all(|(name, _)| name.is_empty()) {
-        return Err(format!("pattern {pattern:?} extracts nothing: write <name> for a value"));
+        return Err(format!("pattern {pattern:?} extracts nothing; add a capture such as <name>"));
     }
     Ok((start, captures))
 }
@@ -109,7 +110,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_stands_between_texts_is_extracted() {
+    fn captures_between_literals_are_extracted() {
         let stages = "stage.pattern {\npattern = \"<ip> - <_> \\\"<method> <path>\\\" <status>\"\nlabels_from_groups = true\n}";
         let out = run(stages, &["1.2.3.4 - x \"GET /a\" 200", "1.2.3.4 - x"]);
         assert_eq!(out.labels(0), r#"{app="a", ip="1.2.3.4", method="GET", path="/a", status="200"}"#);
@@ -123,7 +124,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_pattern_panics(pattern in "[<>_a ü]{0,12}", line in "[a ü]{0,12}") {
+        fn arbitrary_patterns_do_not_panic(pattern in "[<>_a ü]{0,12}", line in "[a ü]{0,12}") {
             if let Ok((start, captures)) = parse(&pattern) {
                 let matching = Matching { start, captures, source: None, sets_labels: false };
                 let (labels, receipt) = Default::default();

@@ -47,7 +47,8 @@ impl RegexStage {
         names.iter().all(Option::is_none).then(|| {
             let expression = &self.expression;
             format!(
-                "stage.regex: {expression:?} extracts nothing, as none of its groups has a name: (?P<name>…)"
+                "stage.regex: {expression:?} extracts nothing because it has no named group; use \
+                 (?P<name>…)"
             )
         })
     }

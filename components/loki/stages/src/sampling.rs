@@ -47,7 +47,7 @@ mod tests {
     use crate::testing::{refused, run};
 
     #[test]
-    fn a_part_of_the_lines_passes() {
+    fn only_the_sampled_fraction_passes() {
         assert_eq!(run("stage.sampling { rate = 1 }", &["x"; 9]).lines().len(), 9);
         let out = run("stage.sampling { rate = 0 }", &["x"; 9]);
         assert!(out.lines().is_empty() && out.metrics().contains("{reason=\"sampling_stage\"} 9"));

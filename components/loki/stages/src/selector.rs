@@ -49,13 +49,13 @@ impl Selector {
             let end = rest.find(|char: char| !(char.is_ascii_alphanumeric() || "_:.".contains(char)));
             let (name, after) = rest.split_at(end.unwrap_or(rest.len()));
             if name.is_empty() {
-                return Err(wrong(rest, "a label's name"));
+                return Err(wrong(rest, "a label name"));
             }
             let after = after.trim_start();
             let sign = ["=~", "!~", "!=", "="].into_iter().find(|sign| after.starts_with(sign));
             let sign = sign.ok_or_else(|| wrong(after, "=, !=, =~ or !~"))?;
             let value = after[sign.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a text in quotes"))?;
+            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a quoted string"))?;
             let kind = if sign.ends_with('~') {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
                 Kind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
@@ -75,7 +75,7 @@ impl Selector {
             let sign = ["|=", "|~", "!=", "!~"].into_iter().find(|sign| rest.starts_with(sign));
             let sign = sign.ok_or_else(|| wrong(rest, "|=, |~, !=, !~ or the end"))?;
             let value = rest[sign.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a text in quotes"))?;
+            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a quoted string"))?;
             let kind = if sign.ends_with('~') {
                 Kind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
@@ -132,12 +132,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_selector_is_refused_with_its_place() {
+    fn invalid_selectors_are_rejected_with_their_position() {
         for (text, part) in [
             ("", "expected { at position 1"),
-            ("{}", "a label's name at position 2"),
+            ("{}", "a label name at position 2"),
             ("{a}", "expected =, !=, =~ or !~ at position 3"),
-            ("{a=b}", "a text in quotes at position 4"),
+            ("{a=b}", "a quoted string at position 4"),
             ("{a=\"b\" c", "expected , or } at position 8"),
             ("{a=\"b\"} | json", "the end at position 9"),
             ("{a=~\"(\"}", "missing closing )"),
@@ -149,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(text in "[{}a=~!|,\"` \\\\]{0,20}|.*") {
+        fn arbitrary_text_does_not_panic(text in "[{}a=~!|,\"` \\\\]{0,20}|.*") {
             let _ = Selector::parse(&text);
         }
     }

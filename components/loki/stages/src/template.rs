@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_within_another_one_is_replaced_with_it() {
+    fn nested_group_is_replaced_with_its_enclosing_group() {
         let stages = r#"
             stage.replace {
                 expression = "(?P<Company>([A-Z][\\w]* )+(Inc|LLC)(\\b|$))"
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_made_by_templates() {
+    fn templates_produce_values() {
         for (template, expected) in [
             ("{{ .Value }} {{ .app }} {{ .Entry }}", "Warn a Warn x"),
             ("{{ ToUpper .Value }}{{ ToLower .Value }}", "WARNwarn"),

@@ -117,7 +117,7 @@ fn a_trailing_partial_cri_line_is_released_after_a_timeout() {
 }
 
 #[test]
-fn a_buffered_line_does_not_delay_the_acknowledgement_of_other_files() {
+fn buffered_line_does_not_delay_acks_of_other_files() {
     let limited = format!("stage.match {{\nselector = `{{file=\"job\"}}`\n{}}}", limit(0.001, 1));
     for (stages, line) in [(CRI, PARTIAL), (MULTILINE, "START"), (&limited, "x")] {
         let (fixture, job, web) = (Fixture::new(stages), Source::new("job"), Source::new("web"));

@@ -261,13 +261,13 @@ mod tests {
     }
 
     #[test]
-    fn colours_are_removed() {
+    fn colors_are_removed() {
         let out = run("stage.decolorize {}", &["\u{1b}[0;32mgreen\u{1b}[0m \u{1b}]0;title\u{7}x", "[32m"]);
         assert_eq!(out.lines(), ["green x", "[32m"]);
     }
 
     #[test]
-    fn long_texts_are_cut_between_characters() {
+    fn long_text_is_truncated_at_a_character_boundary() {
         let stages = r#"
             stage.truncate {
                 rule {

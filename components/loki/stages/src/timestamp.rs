@@ -78,7 +78,8 @@ impl Timestamp {
             Format::Unix | Format::Parts(_) => false,
         })?;
         Some(format!(
-            "stage.timestamp: the format {wrong:?} has no part of a time, so that lines keep theirs; write it as Go does: 2006-01-02 15:04:05"
+            "stage.timestamp: format {wrong:?} contains no time elements, so timestamps are not changed; \
+             use a Go layout such as 2006-01-02 15:04:05"
         ))
     }
 
@@ -90,7 +91,7 @@ impl Timestamp {
             None | Some("" | "UTC") => TimeZone::UTC,
             Some("Local") => TimeZone::system(), // as in Go's `time.LoadLocation`
             Some(name) => TimeZone::get(name).map_err(|_| {
-                format!("location {name:?} is no time zone; write a name such as Europe/Berlin")
+                format!("unknown time zone {name:?} in location; expected a name such as Europe/Berlin")
             })?,
         };
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
@@ -232,7 +233,7 @@ impl Setting {
             tracing::warn!(
                 source = self.source.as_str(),
                 format = self.format.as_str(),
-                "stage.timestamp: a time does not fit the format; such lines are treated as action_on_failure says"
+                "stage.timestamp failed to parse a timestamp; action_on_failure applies to such lines"
             );
         }
         time
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_in_many_forms() {
+    fn timestamps_are_parsed_in_each_format() {
         for (format, text, expected) in [
             ("RFC3339", "2012-11-01T22:08:41-04:00", 1_351_822_121_000_000_000),
             ("RFC3339Nano", "2012-11-01T22:08:41.5Z", 1_351_807_721_500_000_000),
@@ -298,12 +299,12 @@ mod tests {
         assert_eq!(times(berlin, &["2026-07-01 12:00:00", "7"]), [1_782_900_000_000_000_000, 7_000_000_000]);
         assert!(
             refused("stage.timestamp {\nsource = \"t\"\nformat = \"Unix\"\nlocation = \"Nowhere\"\n}")
-                .contains("no time zone")
+                .contains("unknown time zone")
         );
     }
 
     #[test]
-    fn equal_and_unreadable_times_get_a_nanosecond_more() {
+    fn duplicate_and_invalid_timestamps_gain_a_nanosecond() {
         let lines = ["7", "7", "x", "8"];
         assert_eq!(times("format = \"UnixNs\"", &lines), [7, 8, 9, 8]);
         let own = times(
@@ -316,13 +317,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn times_of_runtimes_are_those_of_the_library(nanos in 0_i64..4_000_000_000_000_000_000) {
+        fn rfc3339_parser_agrees_with_jiff(nanos in 0_i64..4_000_000_000_000_000_000) {
             let text = jiff::Timestamp::from_nanosecond(nanos.into()).unwrap().to_string();
             prop_assert_eq!(rfc3339(&text), Some(nanos));
         }
 
         #[test]
-        fn no_text_panics(text in "[0-9TZ:.+-]{0,36}|.*") {
+        fn arbitrary_text_does_not_panic(text in "[0-9TZ:.+-]{0,36}|.*") {
             let _ = (rfc3339(&text), unix(&text));
         }
     }

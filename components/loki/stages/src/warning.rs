@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_is_logged_at_once_and_then_once_per_minute() {
+    fn warning_is_logged_immediately_then_once_per_minute() {
         let (mut logged, start) = (None, Instant::now());
         let due = [0, 1, 59, 60, 61].map(|seconds| is_due(&mut logged, start + Duration::from_secs(seconds)));
         assert_eq!(due, [true, false, false, true, false]);

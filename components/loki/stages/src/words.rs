@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spellings_are_those_of_sprig() {
+    fn case_conversions_match_sprig() {
         assert_eq!(
             ["FirstName", "HTTPServer", "a b-c"].map(|text| joined_by(text, "_")),
             ["first_name", "http_server", "a_b_c"]

@@ -56,7 +56,7 @@ impl<'a> Key<'a> {
 }
 
 impl Held {
-    /// Reads all of them, each once. An error says that it is not known now what one of them holds.
+    /// Reads each referenced object once. Fails if one of them is temporarily unavailable.
     pub async fn read(
         access: &Access,
         objects: &[Arc<AlertmanagerConfig>],

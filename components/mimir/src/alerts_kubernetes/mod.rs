@@ -129,10 +129,9 @@ impl Arguments {
             .into_iter()
             .find(|route| !route["receiver"].is_null() && !named(&route["receiver"]))
         {
-            Some(route) => Err(format!(
-                "global_config: a route goes to the receiver {}, which is not there",
-                route["receiver"]
-            )),
+            Some(route) => {
+                Err(format!("global_config: a route references the undefined receiver {}", route["receiver"]))
+            }
             None => Ok(()),
         }
     }
@@ -140,10 +139,10 @@ impl Arguments {
     /// Parses the base configuration. Errors do not quote it, because it contains secrets.
     fn global(&self) -> Result<Value, String> {
         let global: Option<Value> = syntax::from_yaml(self.global_config.expose())
-            .map_err(|_| "global_config is no YAML".to_owned())?;
+            .map_err(|_| "global_config is not valid YAML".to_owned())?;
         global
             .filter(|global| global["route"]["receiver"].is_string())
-            .ok_or_else(|| "global_config needs a route with a receiver".to_owned())
+            .ok_or_else(|| "global_config must have a route with a receiver".to_owned())
     }
 }
 
@@ -216,7 +215,7 @@ impl Mirror for Alerts {
         let names = objects.iter().map(|object| object.metadata.key().into_string()).collect();
         Applied {
             failures,
-            summary: format!("{} AlertmanagerConfigs are in Mimir", objects.len()),
+            summary: format!("synced {} AlertmanagerConfigs to Mimir", objects.len()),
             info: DebugInfo { alertmanager_configs: names },
         }
     }

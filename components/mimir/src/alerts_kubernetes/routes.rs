@@ -32,7 +32,7 @@ impl Home<'_> {
         let receiver = route["receiver"].as_str().unwrap_or_default();
         if !receiver.is_empty() {
             if !receivers.iter().any(|known| known == receiver) {
-                return Err(format!("a route names the receiver {receiver:?}, which is not there"));
+                return Err(format!("a route references the undefined receiver {receiver:?}"));
             }
             turned.insert("receiver".to_owned(), self.own(receiver).into());
         }

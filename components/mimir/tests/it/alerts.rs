@@ -52,7 +52,7 @@ fn start_with(api: &ApiServer, mimir: &str, sync_interval: &str) -> Running {
 /// The expected output was generated from the same objects by the operator's own code (`NewConfigBuilder` in
 /// prometheus-operator 0.91, which Alloy uses too).
 #[tokio::test]
-async fn mimir_gets_what_the_operator_would_write() {
+async fn uploaded_config_matches_operator_output() {
     let api = ApiServer::start().await;
     install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
     let objects: Vec<Value> = serde_saphyr::from_str(include_str!("../data/objects.yaml")).unwrap();
@@ -78,13 +78,15 @@ async fn mimir_gets_what_the_operator_would_write() {
     api.delete("secrets", "shop", "s");
     let error = running.until("unhealthy", "AlertmanagerConfig shop/all: receiver web").await;
     assert!(error.contains("the secret shop/s") && !error.contains("hunter2"), "{error}");
-    until("the rest", || told.lock().as_ref().unwrap()["config"]["receivers"].as_array().unwrap().len() == 2)
-        .await;
+    until("the remaining receivers", || {
+        told.lock().as_ref().unwrap()["config"]["receivers"].as_array().unwrap().len() == 2
+    })
+    .await;
     running.stop().await;
 }
 
 #[tokio::test]
-async fn a_redirect_that_leaves_the_configuration_behind_is_no_success() {
+async fn redirect_that_drops_the_body_is_a_failure() {
     let api = ApiServer::start().await;
     install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
     let mimir = Server::start(|request| {

@@ -45,7 +45,7 @@ fn start(api: &ApiServer, ruler: &Ruler, body: &str) -> Running {
 }
 
 #[tokio::test]
-async fn the_ruler_gets_what_kubernetes_has_and_keeps_what_others_have() {
+async fn syncs_rules_and_keeps_unmanaged_groups() {
     let (api, ruler) = (ApiServer::start().await, Ruler::start().await);
     let foreign = format!("alloy-b/shop/r/{}", ruler::UID);
     ruler.put(&foreign, json!({"name": "theirs", "rules": []}));
@@ -58,8 +58,10 @@ async fn the_ruler_gets_what_kubernetes_has_and_keeps_what_others_have() {
         &ruler,
         "external_labels = {cluster = \"eu\"}\nextra_query_matchers {\nmatcher {\nname = \"team\"\nmatch_type = \"=\"\nvalue_from_label = \"team\"\n}\n}",
     );
-    until("the new group, and the end of the old one", || ruler.names() == ["by hand/mine", "g", "theirs"])
-        .await;
+    until("the new group is created and the old one is deleted", || {
+        ruler.names() == ["by hand/mine", "g", "theirs"]
+    })
+    .await;
     let group = ruler.group("g").unwrap();
     assert_eq!(group["rules"][0]["expr"], "up{team=\"x\"} == 0 # gone");
     assert_eq!((&group["interval"], &group["rules"][0]["for"]), (&json!("1m"), &json!("2m")));
@@ -69,16 +71,16 @@ async fn the_ruler_gets_what_kubernetes_has_and_keeps_what_others_have() {
     let writes = ruler.writes();
     api.apply(rule("r", &json!({"team": "x"}), &down("120s")));
     tokio::time::sleep(std::time::Duration::from_millis(2500)).await;
-    assert_eq!(ruler.writes(), writes, "what means the same is not sent again");
+    assert_eq!(ruler.writes(), writes, "an equivalent group must not be sent again");
     api.apply(rule("r", &json!({"team": "x"}), &down("5m")));
     until("the change", || ruler.group("g").is_some_and(|group| group["rules"][0]["for"] == "5m")).await;
     api.delete("prometheusrules", "shop", "r");
-    until("the end", || ruler.names() == ["by hand/mine", "theirs"]).await;
+    until("the group is deleted", || ruler.names() == ["by hand/mine", "theirs"]).await;
     running.stop().await;
 }
 
 #[tokio::test]
-async fn what_is_refused_costs_no_other_group_and_is_told() {
+async fn rejected_group_is_reported_and_does_not_block_others() {
     let (api, ruler) = (ApiServer::start().await, Ruler::start().await);
     install(&api, "v1", "prometheusrules", "PrometheusRule");
     api.apply(rule(
@@ -91,7 +93,7 @@ async fn what_is_refused_costs_no_other_group_and_is_told() {
         ]),
     ));
     let running = start(&api, &ruler, "");
-    until("the good one", || ruler.names() == ["good"]).await;
+    until("the valid group", || ruler.names() == ["good"]).await;
     let told = running.until("unhealthy", "group bad of alloy/shop/r/").await;
     assert!(
         told.contains("answers 400 Bad Request: cannot parse") && told.contains("shop/r, group odd"),
@@ -106,7 +108,7 @@ async fn what_is_refused_costs_no_other_group_and_is_told() {
 }
 
 #[tokio::test]
-async fn without_the_operator_s_kinds_nothing_is_deleted() {
+async fn nothing_is_deleted_without_the_crd() {
     let (api, ruler) = (ApiServer::start().await, Ruler::start().await);
     ruler.put(&format!("alloy/shop/old/{}", ruler::UID), json!({"name": "old", "rules": []}));
     let running = start(&api, &ruler, "");
@@ -116,7 +118,7 @@ async fn without_the_operator_s_kinds_nothing_is_deleted() {
 }
 
 #[test]
-fn arguments_that_can_t_work_are_refused_with_a_reason() {
+fn invalid_arguments_are_rejected_with_a_reason() {
     let error = |body: &str| {
         let body = format!("address = \"mimir:9009\"\n{body}");
         Running::start(mimir_components::COMPONENTS, "mimir.rules.kubernetes", &body).err().unwrap()

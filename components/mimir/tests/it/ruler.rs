@@ -83,7 +83,7 @@ async fn list(State(rules): State<Shared>, headers: HeaderMap) -> Answer {
         return (StatusCode::UNAUTHORIZED, "no org id".to_owned());
     }
     if rules.refuses {
-        return (StatusCode::INTERNAL_SERVER_ERROR, "the store is away".to_owned());
+        return (StatusCode::INTERNAL_SERVER_ERROR, "the store is unavailable".to_owned());
     }
     if rules.groups.is_empty() {
         return (StatusCode::NOT_FOUND, "no rule groups found".to_owned());

@@ -64,7 +64,7 @@ impl Arguments {
                 .to_owned());
         }
         if !self.username.is_empty() && self.password.is_empty() {
-            return Err("username is given but no password".to_owned());
+            return Err("`username` requires `password`".to_owned());
         }
         Ok(())
     }
@@ -107,7 +107,9 @@ impl Authenticate for Basic {
             users.0.push((arguments.username.clone(), arguments.password.clone()));
         }
         if users.0.is_empty() {
-            return Err("it has no user for a receiver: set username and password, or htpasswd".to_owned());
+            return Err(
+                "no users are configured for receivers: set username and password, or htpasswd".to_owned()
+            );
         }
         Ok(Box::new(users))
     }
@@ -131,8 +133,8 @@ impl Users {
             };
             if let Some(kind) = OTHER_HASHES.into_iter().find(|kind| password.starts_with(kind)) {
                 return Err(format!(
-                    "htpasswd: the password of {name:?} is hashed as {kind}, which is not supported; write it \
-                     again with `htpasswd -B`"
+                    "htpasswd: the password of {name:?} uses the unsupported hash {kind}; regenerate it \
+                     with `htpasswd -B`"
                 ));
             }
             self.0.push((name.to_owned(), Secret::from(password)));
@@ -143,8 +145,8 @@ impl Users {
 
 impl Check for Users {
     fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str> {
-        const MISSING: &str = "an Authorization header with Basic credentials is needed";
-        const WRONG: &str = "user name or password is wrong";
+        const MISSING: &str = "missing Authorization header with Basic credentials";
+        const WRONG: &str = "invalid username or password";
         let header =
             headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).ok_or(MISSING)?;
         let (scheme, credentials) = header.split_once(' ').ok_or(MISSING)?;
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn receivers_know_plain_hashed_and_own_users() {
+    fn accepts_plain_hashed_and_top_level_users() {
         // `htpasswd -nbB -C 4 b secret`, `htpasswd -nbs c secret`
         let bcrypt = bcrypt::hash("secret", 4).unwrap();
         let lines = format!("a:secret\\nb:{bcrypt}\\nc:{{SHA}}5en6G6MezRroT3XKqkdPOmY/BfQ=");
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn other_hashes_and_comments_let_nobody_in() {
+    fn unsupported_hashes_and_comment_lines_grant_no_access() {
         let refused = Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
         assert!(refused.contains("htpasswd -B") && !refused.contains("salt"), "{refused}");
         let check = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn senders_show_what_is_for_them() {
+    fn client_auth_takes_precedence_for_exporters() {
         let source = "username = \"a\"\npassword = \"b\"\nclient_auth { username = \"c\"\npassword = \"d\" }";
         let client = Basic::client(&arguments(source)).unwrap().http.basic_auth.unwrap();
         assert_eq!((client.username.as_str(), client.password.expose()), ("c", "d"));
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_htpasswd_file_is_read_with_any_line_ending_and_encoding() {
+    fn htpasswd_file_supports_any_line_ending_and_encoding() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("htpasswd");
         let utf16: Vec<u8> = "\u{feff}a:1\r\nb:2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();

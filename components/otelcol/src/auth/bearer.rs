@@ -70,9 +70,9 @@ struct Token {
 
 impl Check for Token {
     fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str> {
-        let given = headers.get(&self.header).ok_or("a header with a token is needed")?;
+        let given = headers.get(&self.header).ok_or("missing token header")?;
         if !is_same(self.value.expose(), given.as_bytes()) {
-            return Err("the token is wrong");
+            return Err("invalid token");
         }
         Ok(Vec::new())
     }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_senders_show_lets_them_in() {
+    fn server_accepts_header_sent_by_client() {
         for source in ["token = \"a\"", "token = \"a\"\nscheme = \"\"", "token = \"a\"\nheader = \"x-key\""] {
             let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
             let client = Bearer::client(&arguments).unwrap();

@@ -207,7 +207,7 @@ impl Authenticate for Headers {
     }
 
     fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
-        Err("it is for senders; a receiver can't check headers with it".to_owned())
+        Err("this handler supports only exporters; receivers cannot authenticate requests with it".to_owned())
     }
 }
 
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_configured_or_come_along() {
+    fn header_values_are_static_or_copied_from_request() {
         let source = "header { key = \"X-Scope-OrgID\"\nfrom_context = \"tenant\" }\nheader { key = \"x-b\"\nvalue = \"c\" }";
         let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
         let client = Headers::client(&arguments).unwrap();

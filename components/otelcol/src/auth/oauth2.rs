@@ -77,11 +77,11 @@ impl Arguments {
             ));
         }
         if self.client_id.is_empty() && self.client_id_file.is_empty() {
-            return Err("client_id or client_id_file must be given".to_owned());
+            return Err("`client_id` or `client_id_file` is required".to_owned());
         }
         let (name, secret, file) = self.secret();
         if secret.is_empty() && file.is_empty() {
-            return Err(format!("{name} or {name}_file must be given"));
+            return Err(format!("`{name}` or `{name}_file` is required"));
         }
         self.assertion("").map(drop)
     }
@@ -175,7 +175,9 @@ impl Authenticate for OAuth2 {
     }
 
     fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
-        Err("it is for exporters; receivers can use otelcol.auth.basic or otelcol.auth.bearer".to_owned())
+        Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
+             otelcol.auth.bearer"
+            .to_owned())
     }
 }
 

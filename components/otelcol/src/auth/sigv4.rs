@@ -57,7 +57,9 @@ impl Authenticate for SigV4 {
     }
 
     fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
-        Err("it is for exporters; receivers can use otelcol.auth.basic or otelcol.auth.bearer".to_owned())
+        Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
+             otelcol.auth.bearer"
+            .to_owned())
     }
 }
 
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_receivers_name_says_what_is_not_configured() {
+    fn service_and_region_are_inferred_from_hostname() {
         for (source, host, expected) in [
             ("", "xray.eu-west-1.amazonaws.com", ("xray", "eu-west-1")),
             ("region = \"a\"", "search-shop.eu-west-1.es.amazonaws.com", ("es", "a")),

@@ -23,7 +23,7 @@ pub struct Dimension {
 impl Dimension {
     fn validate(&self) -> Result<(), String> {
         if self.name.is_empty() == self.glob.is_empty() {
-            return Err("exactly one of name and glob is needed".to_owned());
+            return Err("exactly one of `name` and `glob` must be set".to_owned());
         }
         self.glob().map(drop)
     }

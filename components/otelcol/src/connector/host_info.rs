@@ -55,7 +55,7 @@ pub struct HostInfo {
 
 impl Transform for HostInfo {
     const NAME: &'static str = "otelcol.connector.host_info";
-    const ACTIVITY: &'static str = "noting hosts";
+    const ACTIVITY: &'static str = "tracking hosts";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
     const MAKES: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;

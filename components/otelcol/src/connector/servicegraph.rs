@@ -87,7 +87,7 @@ impl Arguments {
             return Err("store: max_items and ttl must be greater than 0".to_owned());
         }
         if !self.latency_histogram_buckets.is_sorted() {
-            return Err("latency_histogram_buckets must rise".to_owned());
+            return Err("`latency_histogram_buckets` must be in ascending order".to_owned());
         }
         Ok(())
     }

@@ -73,14 +73,15 @@ pub struct SpanLogs {
 
 impl Transform for SpanLogs {
     const NAME: &'static str = "otelcol.connector.spanlogs";
-    const ACTIVITY: &'static str = "writing lines about spans";
+    const ACTIVITY: &'static str = "generating span logs";
     const MAKES: Option<Kind> = Some(Kind::Logs);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let help = "Lines that were dropped because the lines for one request exceeded their size limit.";
+        let help =
+            "Total number of lines dropped because the lines for one request exceeded their size limit.";
         let dropped = setup.metrics().counter("collector_otelcol_spanlogs_dropped_lines_total", help);
         Ok(Self {
             arguments: arguments.clone(),

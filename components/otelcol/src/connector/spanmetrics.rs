@@ -80,7 +80,9 @@ impl Transform for SpanMetrics {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let dimensions =
             |blocks: &[_]| Dimensions::new(blocks, &arguments.exclude_dimensions).map_err(BuildError::new);
-        let series = setup.metrics().gauge("collector_otelcol_spanmetrics_series", "Series that are kept.");
+        let series = setup
+            .metrics()
+            .gauge("collector_otelcol_spanmetrics_series", "Number of series currently tracked.");
         Ok(Self {
             of_all: dimensions(&arguments.dimension)?,
             of_calls: dimensions(&arguments.calls_dimension)?,

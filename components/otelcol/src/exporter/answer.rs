@@ -51,13 +51,12 @@ fn success((rejected, message): (u64, String)) -> Response {
 
 fn advice(status: u16) -> &'static str {
     match status {
-        300..=399 => {
-            " (a redirect that can't be followed with telemetry: set the endpoint to where it leads)"
-        }
+        300..=399 => " (redirects are not followed for telemetry: set the endpoint to the redirect target)",
         404 | 405 | 410 | 415 => {
-            " (the telemetry is kept: check the endpoint, to which /v1/traces and the like are added)"
+            " (the telemetry stays queued: check the endpoint, to which paths such as /v1/traces are \
+             appended)"
         }
-        401 | 403 | 407 => " (the telemetry is kept: check the exporter's credentials)",
+        401 | 403 | 407 => " (the telemetry stays queued: check the exporter's credentials)",
         _ => "",
     }
 }
@@ -95,9 +94,11 @@ pub fn grpc(answer: &Answer) -> Response {
         "INVALID_ARGUMENT" | "FAILED_PRECONDITION" => (400, ""),
         "UNAUTHENTICATED" => (401, advice(401)),
         "PERMISSION_DENIED" => (403, advice(403)),
-        "NOT_FOUND" | "UNIMPLEMENTED" => {
-            (404, " (the telemetry is kept: the receiver does not accept this signal; check the endpoint)")
-        }
+        "NOT_FOUND" | "UNIMPLEMENTED" => (
+            404,
+            " (the telemetry stays queued: the receiver does not accept this signal; check the \
+                 endpoint)",
+        ),
         "ALREADY_EXISTS" => (409, ""),
         "RESOURCE_EXHAUSTED" | "OUT_OF_RANGE" => (429, ""),
         "CANCELLED" | "ABORTED" | "UNAVAILABLE" => (503, ""),
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_rejection_of_the_data_is_final_over_http() {
+    fn only_invalid_data_statuses_are_permanent_over_http() {
         for status in [400, 422] {
             assert_eq!(http(&answered(status, &[], b"")).outcome, Outcome::Rejected, "{status}");
         }
@@ -270,12 +271,16 @@ mod tests {
         let invalid = answered(200, &[("grpc-status", "3"), ("grpc-message", "caf%C3%A9")], b"");
         assert_eq!(grpc(&invalid).message, "gRPC status INVALID_ARGUMENT: café");
         for status in [200, 400, 503] {
-            assert_eq!(grpc(&answered(status, &[], b"")).outcome, Outcome::Failed, "a proxy has responded");
+            assert_eq!(
+                grpc(&answered(status, &[], b"")).outcome,
+                Outcome::Failed,
+                "a response from a proxy must be retried"
+            );
         }
     }
 
     #[test]
-    fn what_was_not_taken_is_told() {
+    fn partial_success_reports_rejected_items() {
         let mut body = Vec::new();
         write::message(1, &mut body, |out| {
             write::number(1, 2, out);

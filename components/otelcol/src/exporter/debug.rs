@@ -46,7 +46,7 @@ impl Arguments {
     fn check(&self) -> Result<(), String> {
         match &*self.verbosity.to_lowercase() {
             "basic" | "normal" | "detailed" => Ok(()),
-            other => Err(format!("verbosity {other:?} is none of basic, normal, detailed")),
+            other => Err(format!("invalid verbosity {other:?}: expected basic, normal or detailed")),
         }
     }
 }
@@ -84,12 +84,12 @@ impl Transform for Debug {
             let (component_id, kind, items) = (&*self.id, telemetry.kind(), telemetry.items());
             let what = kind.items().replace('_', " ");
             if self.arguments.verbosity.eq_ignore_ascii_case("basic") {
-                tracing::info!(component_id, items, "{what} came");
+                tracing::info!(component_id, items, item_type = %what, "received telemetry");
             } else {
                 for part in telemetry.parts() {
                     let mut json = otlp::to_json(kind, &part.bytes);
                     json.truncate(json.floor_char_boundary(LENGTH));
-                    tracing::info!(component_id, items = part.items, "{what} came: {json}");
+                    tracing::info!(component_id, items = part.items, item_type = %what, %json, "received telemetry");
                 }
             }
         }

@@ -272,7 +272,7 @@ impl LoadBalancing {
         let instance = instance.map_err(RunError::new)?;
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
-        self.receiver.fill(input.ok_or_else(|| RunError::new("the exporter exports nothing"))?);
+        self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
         self.running = Some(Running { control: instance.control, task: tokio::spawn(instance.run) });
         Ok(())
     }
@@ -288,11 +288,11 @@ impl LoadBalancing {
             (_, Some(health)) if health.state == component::HealthState::Unhealthy => {
                 setup.health().unhealthy(health.message);
             }
-            (Some(trouble), Some(_)) => setup.health().flawed(format!("the known receivers stay: {trouble}")),
+            (Some(trouble), Some(_)) => {
+                setup.health().flawed(format!("keeping the last resolved backends: {trouble}"))
+            }
             (None, Some(_)) => {
-                setup
-                    .health()
-                    .healthy(format!("delivering to {} receivers", self.resolver.addresses().len()));
+                setup.health().healthy(format!("delivering to {} backends", self.resolver.addresses().len()));
             }
         }
     }

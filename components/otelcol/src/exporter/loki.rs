@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn without_hints_there_are_few_labels() {
+    fn default_labels_are_used_without_hints() {
         let (labels, line) =
             line(&[("service.name", "shop"), ("host.name", "a")], &[("k", "v<")], "hello", 9);
         assert_eq!(labels, r#"{exporter="OTLP", job="shop", level="INFO"}"#);
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn who_keeps_the_lines_keeps_the_records() {
+    fn acknowledging_lines_acknowledges_records() {
         let collected = testkit::CollectedLines::default();
         let to = LogsReceiver::new("to");
         to.fill(collected.clone());
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_name_what_becomes_a_label() {
+    fn hints_promote_attributes_to_labels() {
         let resource = [
             ("loki.resource.labels", "host.name"),
             ("host.name", "a"),
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_can_be_pairs() {
+    fn format_hint_selects_logfmt() {
         let resource = [("loki.format", "logfmt"), ("host.name", "a b")];
         assert_eq!(
             line(&resource, &[("k", "v")], "hello you", 0).1,

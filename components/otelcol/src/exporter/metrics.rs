@@ -41,11 +41,12 @@ impl Metrics {
         )?;
         Ok(Self {
             sent: counter("sent", "successfully sent to destination.")?,
-            failed: counter("send_failed", "that the destination will never have.")?,
+            failed: counter("send_failed", "that could not be delivered to the destination.")?,
             calls: Calls::new(metrics, "client")?,
             size: metrics
-                .gauge("otelcol_exporter_queue_size", "What waits in the sending queue, in bytes.")?,
-            capacity: metrics.gauge("otelcol_exporter_queue_capacity", "What may wait there, in bytes.")?,
+                .gauge("otelcol_exporter_queue_size", "Current size of the sending queue in bytes.")?,
+            capacity: metrics
+                .gauge("otelcol_exporter_queue_capacity", "Capacity of the sending queue in bytes.")?,
         })
     }
 
@@ -67,9 +68,13 @@ impl Backend {
     pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
         const BOUNDS: [f64; 10] = [5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0];
         let name = "otelcol_loadbalancer_backend_latency_milliseconds";
-        let latency = metrics.histograms(name, "How long requests to a receiver take.", &[], &BOUNDS)?;
+        let latency =
+            metrics.histograms(name, "Latency of requests to a backend in milliseconds.", &[], &BOUNDS)?;
         let name = "otelcol_loadbalancer_backend_outcome_total";
-        Ok(Self { latency, outcomes: metrics.counters(name, "Requests to a receiver.", &["success"])? })
+        Ok(Self {
+            latency,
+            outcomes: metrics.counters(name, "Total number of requests to a backend.", &["success"])?,
+        })
     }
 
     pub fn observe(&self, took: Duration, is_delivered: bool) {
@@ -83,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_full_disk_costs_is_counted_with_what_was_refused() {
+    fn disk_evictions_count_as_enqueue_failures() {
         let metrics = self_metrics::Metrics::detached();
         let queue = sink::queue_counters(&metrics, "spans").unwrap();
         Metrics::new(&metrics, Kind::Traces, &queue).unwrap();

@@ -344,7 +344,7 @@ pub struct Running {
     back: Option<(Arc<Router>, Target)>,
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer>,
-    /// Vanish with the endpoint.
+    /// The endpoint's metrics, which are unregistered when it is dropped.
     _metrics: component::Metrics,
 }
 

@@ -97,7 +97,7 @@ impl Client {
         let behind_host = place.rsplit_once(']').map_or(place, |(_, rest)| rest);
         let port = behind_host.rsplit_once(':').map(|(_, port)| port);
         if place.is_empty() || port.is_some_and(|port| port.parse::<u16>().is_err()) {
-            return Err(format!("endpoint {:?} must be HOST:PORT, as \"tempo:4317\"", self.endpoint));
+            return Err(format!("endpoint {:?} must be HOST:PORT, such as \"tempo:4317\"", self.endpoint));
         }
         let scheme = own_scheme.unwrap_or(if self.tls.insecure { "http://" } else { "https://" });
         let port = if port.is_none() { ":443" } else { "" };
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_is_written_in_many_ways() {
+    fn endpoint_forms_resolve_to_server_url() {
         for (endpoint, insecure, expected) in [
             ("tempo:4317", false, Some("https://tempo:4317")),
             ("tempo:4317", true, Some("http://tempo:4317")),

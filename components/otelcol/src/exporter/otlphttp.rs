@@ -133,7 +133,7 @@ impl Client {
             (Compression::Zstd, -1) => Ok(Some(3)),
             (Compression::Zstd, 0..=22) => Ok(Some((*level).max(1))),
             (Compression::Gzip | Compression::Zlib | Compression::Deflate | Compression::Zstd, level) => {
-                Err(format!("compression_params: there is no level {level} of {}", self.compression.as_str()))
+                Err(format!("compression_params: invalid level {level} for {}", self.compression.as_str()))
             }
             _ => Ok(None),
         }
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_has_its_own_address_or_a_path_of_the_common_one() {
+    fn signal_url_overrides_base_endpoint() {
         let urls = |source: &str| {
             let arguments: Result<Arguments, _> = syntax::decode_str(source, &syntax::Scope::new());
             arguments.map(|arguments| {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_proxy_of_the_environment_counts_unless_one_is_set() {
+    fn environment_proxy_is_used_unless_proxy_url_is_set() {
         for (more, expected) in [("", true), ("proxy_url = \"http://p:3128\"", false)] {
             let source = format!("client {{\nendpoint = \"https://a\"\n{more}\n}}");
             let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();

@@ -188,7 +188,7 @@ impl Sender {
             Ok(Ok(answer)) if self.options.form == Form::Grpc => answer::grpc(&answer),
             Ok(Ok(answer)) => answer::http(&answer),
             Ok(Err(error)) => Response::missing(format!("{error}{}", self.other_protocol(&error))),
-            Err(_) => Response::missing(format!("no answer within {} s", within.as_secs_f64())),
+            Err(_) => Response::missing(format!("no response within {} s", within.as_secs_f64())),
         }
     }
 
@@ -197,8 +197,8 @@ impl Sender {
         let signs = ["invalid size", "invalid HTTP version", "unexpected message from connection"];
         match self.options.form {
             _ if !signs.iter().any(|sign| error.contains(sign)) => "",
-            Form::Grpc => " (this port does not speak gRPC: use otelcol.exporter.otlphttp, or port 4317)",
-            _ => " (this port does not speak HTTP/1.1: use otelcol.exporter.otlp, or port 4318)",
+            Form::Grpc => " (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)",
+            _ => " (this port does not serve HTTP/1.1: use otelcol.exporter.otlp, or port 4318)",
         }
     }
 

@@ -182,7 +182,7 @@ impl Batch {
             return Err("flush_timeout must be positive".to_owned());
         }
         if self.max_size > 0 && self.max_size < self.min_size {
-            return Err("max_size must be greater or equal to min_size".to_owned());
+            return Err("max_size must be greater than or equal to min_size".to_owned());
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ impl Retry {
             return Err("multiplier must be greater than 1.0".to_owned());
         }
         if self.randomization_factor < 0.0 {
-            return Err("randomization_factor must be greater or equal to 0".to_owned());
+            return Err("randomization_factor must be greater than or equal to 0".to_owned());
         }
         Ok(())
     }

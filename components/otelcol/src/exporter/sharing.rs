@@ -43,7 +43,7 @@ pub(super) fn give_back(log: &mut Log<Waiting>, router: &Router, target: &Target
 
 fn save(log: &mut Log<Waiting>) {
     if let Err(error) = log.save() {
-        tracing::warn!(%error, "can't write down what other receivers get: a start with this folder sends it again");
+        tracing::warn!(%error, "failed to save redistribution progress; a restart with this directory will send the data again");
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn it_goes_on_with_its_headers_and_counts_as_handed_over_only_when_it_is_safe() {
+    fn reroute_keeps_headers_and_requires_acknowledgment() {
         let source = "header { key = \"a\"\nfrom_context = \"tenant\" }\nheader { key = \"b\"\nfrom_attribute = \"user\" }";
         let from =
             Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap().from_origin;

@@ -115,14 +115,14 @@ impl Does {
         let optional = || has_pattern.then(compiled).transpose();
         let sets = ["insert", "update", "upsert"].contains(&&*name);
         let is_wrong = match &*name {
-            "delete" | "hash" if key.is_empty() && !has_pattern => "key or pattern is needed",
-            "delete" | "hash" if sources > 0 => "it takes no value",
+            "delete" | "hash" if key.is_empty() && !has_pattern => "key or pattern is required",
+            "delete" | "hash" if sources > 0 => "a value is not allowed",
             "delete" | "hash" => "",
-            _ if key.is_empty() => "key is needed",
-            _ if sets && sources != 1 => "exactly one of value, from_attribute and from_context is needed",
-            _ if sets && has_pattern => "it takes no pattern",
-            "extract" | "convert" if sources > 0 => "it takes no value",
-            "extract" if !has_pattern => "pattern is needed",
+            _ if key.is_empty() => "key is required",
+            _ if sets && sources != 1 => "exactly one of value, from_attribute and from_context is required",
+            _ if sets && has_pattern => "pattern is not allowed",
+            "extract" | "convert" if sources > 0 => "a value is not allowed",
+            "extract" if !has_pattern => "pattern is required",
             _ => "",
         };
         if !is_wrong.is_empty() {

@@ -93,9 +93,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.send_batch_max_size > 0 && self.send_batch_max_size < self.send_batch_size {
-            return Err(
-                "send_batch_max_size must be greater or equal to send_batch_size when not 0".to_owned()
-            );
+            return Err("send_batch_max_size must be 0 or at least send_batch_size".to_owned());
         }
         Ok(())
     }

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thresholds_are_those_of_the_specification() {
+    fn thresholds_match_specification() {
         // Cases from the table "Converting sampling probability to threshold" and the tests of
         // `pkg/sampling`.
         for (share, digits, written) in [
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_state_keeps_what_others_say() {
+    fn trace_state_preserves_other_members() {
         let known = Known::of_state("a=1, ot=th:c;x:y;rv:abcdefabcdefab ,b=2");
         assert_eq!(
             known,

@@ -124,7 +124,7 @@ pub struct CumulativeToDelta {
 
 impl Transform for CumulativeToDelta {
     const NAME: &'static str = "otelcol.processor.cumulativetodelta";
-    const ACTIVITY: &'static str = "making deltas";
+    const ACTIVITY: &'static str = "converting to deltas";
     const TICK: Option<Duration> = Some(Duration::from_secs(10));
     type Signal = Otlp;
     type Arguments = Arguments;

@@ -60,7 +60,7 @@ pub struct DeltaToCumulative {
 
 impl Transform for DeltaToCumulative {
     const NAME: &'static str = "otelcol.processor.deltatocumulative";
-    const ACTIVITY: &'static str = "adding up deltas";
+    const ACTIVITY: &'static str = "accumulating deltas";
     const TICK: Option<Duration> = Some(Duration::from_secs(10));
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -73,8 +73,8 @@ impl Transform for DeltaToCumulative {
         let tracked = metrics.gauge("otelcol_deltatocumulative_streams_tracked", "number of streams tracked");
         let stale = i64::try_from(arguments.max_stale.as_secs()).unwrap_or(i64::MAX);
         for (name, help, value) in [
-            ("limit", "How many series there may be.", arguments.max_streams.min(MAX_STREAMS as i64)),
-            ("max_stale_seconds", "After how long without points a series is forgotten.", stale),
+            ("limit", "Maximum number of tracked series.", arguments.max_streams.min(MAX_STREAMS as i64)),
+            ("max_stale_seconds", "Time without points after which a series is removed, in seconds.", stale),
         ] {
             let gauge = metrics.gauge(&format!("otelcol_deltatocumulative_streams_{name}"), help);
             gauge.map_err(BuildError::new)?.set(value);

@@ -61,7 +61,7 @@ pub struct Interval {
 
 impl Transform for Interval {
     const NAME: &'static str = "otelcol.processor.interval";
-    const ACTIVITY: &'static str = "keeping last values";
+    const ACTIVITY: &'static str = "buffering the latest points";
     const TICK: Option<Duration> = Some(Duration::from_millis(250));
     type Signal = Otlp;
     type Arguments = Arguments;

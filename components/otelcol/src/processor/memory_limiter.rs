@@ -54,7 +54,7 @@ impl Arguments {
         } else if limit > 0 && self.spike_limit.0 >= limit {
             "spike_limit must be less than limit"
         } else if percentage > 100 || self.spike_limit_percentage > 100 {
-            "limit_percentage and spike_limit_percentage must be less or equal to 100"
+            "limit_percentage and spike_limit_percentage must be at most 100"
         } else {
             return Ok(());
         };
@@ -83,7 +83,7 @@ pub struct MemoryLimiter {
 
 impl Transform for MemoryLimiter {
     const NAME: &'static str = "otelcol.processor.memory_limiter";
-    const ACTIVITY: &'static str = "looking after memory";
+    const ACTIVITY: &'static str = "monitoring memory usage";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -124,7 +124,11 @@ impl Transform for MemoryLimiter {
         let used = used();
         let state = u8::from(used >= self.limits.0) + u8::from(used >= self.limits.1);
         if self.state.swap(state, Ordering::Relaxed) < state {
-            tracing::warn!(used, limit = self.limits.1, "memory is short: senders have to wait");
+            tracing::warn!(
+                used,
+                limit = self.limits.1,
+                "memory usage is above the soft limit; applying backpressure"
+            );
         }
     }
 
@@ -159,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fifth_of_the_limit_is_kept_free() {
+    fn spike_limit_defaults_to_a_fifth_of_the_limit() {
         let limits = |source: &str| {
             let source = format!("check_interval = \"1s\"\noutput {{}}\n{source}");
             syntax::decode_str::<Arguments>(&source, &syntax::Scope::new())
@@ -171,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_says_what_there_is() {
+    fn reads_resident_and_total_memory() {
         assert!(used() > 1 << 20 && total() > used());
     }
 }

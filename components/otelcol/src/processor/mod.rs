@@ -84,6 +84,6 @@ pub(crate) fn value(value: &syntax::Value) -> Result<otlp::Value<'static>, Strin
             let pair = |(key, value): (&Arc<str>, &Given)| Ok((key.to_string().into(), self::value(value)?));
             otlp::Value::Map(fields.iter().map(pair).collect::<Result<_, String>>()?)
         }
-        other => return Err(format!("a value can't be a {}", other.kind())),
+        other => return Err(format!("unsupported value type: {}", other.kind())),
     })
 }

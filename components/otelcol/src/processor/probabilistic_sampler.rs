@@ -86,7 +86,7 @@ impl Arguments {
             return Err("sampling_precision must be between 1 and 14".to_owned());
         }
         if self.attribute_source == AttributeSource::Record && self.from_attribute.is_empty() {
-            return Err("attribute_source \"record\" needs from_attribute".to_owned());
+            return Err("attribute_source \"record\" requires from_attribute".to_owned());
         }
         Ok(())
     }

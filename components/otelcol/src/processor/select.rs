@@ -121,8 +121,12 @@ impl Extract {
         let translated = re2::translate(text).map_err(|error| format!("{text:?}: {error}"))?;
         let names: Option<Vec<Box<str>>> = translated.group_names.iter().skip(1).cloned().collect();
         let names = names.filter(|names| !names.is_empty());
-        let names = names
-            .ok_or_else(|| format!("{text:?}: groups are needed, and each needs a name, as (?P<id>.*)"))?;
+        let names = names.ok_or_else(|| {
+            format!(
+                "{text:?}: at least one group is required, and every group must be named, such as \
+                 (?P<id>.*)"
+            )
+        })?;
         Ok(Self { pattern: translated.compile().map_err(|error| format!("{text:?}: {error}"))?, names })
     }
 }

@@ -35,7 +35,7 @@ pub struct Failures {
 
 impl Failures {
     pub fn new(setup: &Setup) -> Result<Self, BuildError> {
-        let help = "Statements and conditions that failed for a record.";
+        let help = "Total number of statements and conditions that failed for a record.";
         let counter = setup.metrics().counter("collector_otelcol_statement_errors_total", help);
         let counter = counter.map_err(BuildError::new)?;
         Ok(Self { id: setup.id().to_owned(), counter, said: Mutex::default() })
@@ -53,7 +53,7 @@ impl Failures {
             is_due
         };
         if mode != ErrorMode::Silent && is_due() {
-            tracing::warn!(component_id = &*self.id, %error, "a statement failed: {text}");
+            tracing::warn!(component_id = &*self.id, %error, statement = %text, "a statement failed");
         }
         mode == ErrorMode::Propagate
     }

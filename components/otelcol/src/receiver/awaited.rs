@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_comes_again_waits_for_the_first_outcome() {
+    async fn retry_waits_for_result_of_original_request() {
         let awaited = Awaited::default();
         let (first, receipt) = awaited.request(1);
         assert_eq!(first.wait(Duration::from_secs(1)).await, None, "late");
@@ -85,6 +85,6 @@ mod tests {
         let (third, receipt) = awaited.request(1);
         drop(receipt.unwrap());
         assert_eq!(third.wait(Duration::from_secs(1)).await, Some(Err(None)), "lost");
-        assert!(awaited.request(1).1.is_some(), "so it is handed on again");
+        assert!(awaited.request(1).1.is_some(), "the retry of a lost request must be forwarded again");
     }
 }

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_may_send_if_its_origin_is_allowed() {
+    fn only_allowed_origins_get_cors_headers() {
         let cors = Cors { allowed_origins: vec!["https://*.example.com".to_owned()], ..Cors::default() };
         for (origin, allowed) in
             [("https://a.example.com", true), ("https://example.com", false), ("null", false)]

@@ -204,12 +204,10 @@ impl Push for Jaeger {
         match thrift::call(protocol, datagram) {
             Ok(traces) => intake.push.door.pass(intake, transport, traces),
             Err(error) if !intake.push.told.swap(true, Ordering::Relaxed) => {
-                let others = if is_binary {
-                    "compact, for which thrift_compact listens"
-                } else {
-                    "binary, for which thrift_binary listens"
-                };
-                tracing::warn!(component_id = %intake.id, address, %error, "datagrams come that have no spans and are dropped; maybe their protocol is {others}");
+                let others =
+                    if is_binary { "compact (use thrift_compact)" } else { "binary (use thrift_binary)" };
+                tracing::warn!(component_id = %intake.id, address, %error, likely_protocol = %others, "dropping datagrams that cannot be decoded as spans; the client may use the other \
+                     Thrift protocol");
             }
             Err(_) => {}
         }
@@ -236,13 +234,13 @@ const POST_SPANS: &str = "/jaeger.api_v2.CollectorService/PostSpans";
 
 async fn call(intake: &Arc<Intake<Jaeger>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let Some(Grpc { server, .. }) = &arguments.protocols.grpc else {
-        return grpc::reply(Code::Unimplemented, "this receiver takes no gRPC");
+        return grpc::reply(Code::Unimplemented, "gRPC is not enabled on this receiver");
     };
     if !arguments.output.takes(Kind::Traces) {
         return grpc::reply(Code::Unimplemented, &nobody_gets(Kind::Traces));
     }
     if request.uri().path() != POST_SPANS {
-        return grpc::reply(Code::Unimplemented, &format!("{} is not known here", request.uri().path()));
+        return grpc::reply(Code::Unimplemented, &format!("unknown gRPC method {}", request.uri().path()));
     }
     match Way::grpc(server).take(intake, Kind::Traces, request, |_, body| protobuf::request(&body)).await {
         Ok(()) => grpc::reply(Code::Ok, ""),
@@ -252,13 +250,13 @@ async fn call(intake: &Arc<Intake<Jaeger>>, arguments: &Arguments, request: Requ
 
 async fn post(intake: &Arc<Intake<Jaeger>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let Some(ThriftHttp { server, .. }) = &arguments.protocols.thrift_http else {
-        return text(StatusCode::NOT_FOUND, "this receiver takes no HTTP; add a block thrift_http");
+        return text(StatusCode::NOT_FOUND, "HTTP is not enabled on this receiver; add a thrift_http block");
     };
     if !arguments.output.takes(Kind::Traces) {
         return text(StatusCode::NOT_FOUND, &nobody_gets(Kind::Traces));
     }
     if request.uri().path() != "/api/traces" {
-        return text(StatusCode::NOT_FOUND, "spans are taken at /api/traces");
+        return text(StatusCode::NOT_FOUND, "spans are accepted at /api/traces");
     }
     let way = Way::http("collector_http", server);
     let taken = way.take(intake, Kind::Traces, request, |headers, body| {

@@ -122,7 +122,7 @@ mod tests {
     use testkit::CollectedTelemetry;
 
     #[test]
-    fn a_line_becomes_a_record_with_its_labels() {
+    fn entry_becomes_log_record_with_label_attributes() {
         let (to, collected) = (Consumer::new("to"), CollectedTelemetry::default());
         to.fill(collected.clone());
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());

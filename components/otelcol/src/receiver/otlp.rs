@@ -75,7 +75,7 @@ pub struct Http {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.grpc.is_none() && self.http.is_none() {
-            return Err("must specify at least one protocol: add a block grpc or http".to_owned());
+            return Err("must specify at least one protocol: add a grpc or http block".to_owned());
         }
         if let Some(grpc) = &self.grpc {
             grpc.server.config(&grpc.endpoint).map_err(|error| format!("grpc: {error}"))?;
@@ -179,10 +179,10 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => Kind::Traces,
         "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export" => Kind::Metrics,
         "/opentelemetry.proto.collector.logs.v1.LogsService/Export" => Kind::Logs,
-        path => return grpc::reply(Code::Unimplemented, &format!("{path} is not known here")),
+        path => return grpc::reply(Code::Unimplemented, &format!("unknown gRPC method {path}")),
     };
     let Some(grpc) = &arguments.grpc else {
-        return grpc::reply(Code::Unimplemented, "this receiver takes no gRPC");
+        return grpc::reply(Code::Unimplemented, "gRPC is not enabled on this receiver");
     };
     if !arguments.output.takes(kind) {
         return grpc::reply(Code::Unimplemented, &nobody_gets(kind));
@@ -206,7 +206,10 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
 /// Handles an HTTP request.
 async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let Some(http) = &arguments.http else {
-        return push_source::text(StatusCode::NOT_FOUND, "this receiver takes gRPC only; add a block http");
+        return push_source::text(
+            StatusCode::NOT_FOUND,
+            "only gRPC is enabled on this receiver; add an http block",
+        );
     };
     let same = |path: &str| path.trim_matches('/') == request.uri().path().trim_matches('/');
     let kind = if same(&http.traces_url_path) {
@@ -217,7 +220,7 @@ async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
         Kind::Logs
     } else {
         let [traces, metrics, logs] = [&http.traces_url_path, &http.metrics_url_path, &http.logs_url_path];
-        let text = format!("telemetry is taken at {traces}, {metrics} and {logs}");
+        let text = format!("telemetry is accepted at {traces}, {metrics} and {logs}");
         return push_source::text(StatusCode::NOT_FOUND, &text);
     };
     if request.method() == Method::OPTIONS {

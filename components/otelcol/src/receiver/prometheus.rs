@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_and_gauges_become_numbers() {
+    fn counters_and_gauges_become_number_points() {
         let found = metrics(&[
             ("sent_total", MetricType::Counter, &[("path", "/")], 7.0),
             ("up", MetricType::Unknown, &[], 1.0),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_series_of_a_histogram_become_a_point() {
+    fn histogram_series_are_merged_into_one_point() {
         let found = metrics(&[
             ("d_bucket", MetricType::Histogram, &[("le", "0.5")], 1.0),
             ("d_bucket", MetricType::Histogram, &[("le", "1")], 3.0),

@@ -27,7 +27,7 @@ fn attributes(of: &Value) -> Vec<String> {
 }
 
 #[test]
-fn spans_of_other_clients_mean_the_same() {
+fn all_formats_decode_to_the_same_spans() {
     let all = [
         ("thrift", jaeger::thrift::batch(include_bytes!("recorded/jaeger.thrift"))),
         ("compact", jaeger::thrift::call(Protocol::Compact, include_bytes!("recorded/jaeger.compact"))),
@@ -67,7 +67,7 @@ fn spans_of_other_clients_mean_the_same() {
 }
 
 #[test]
-fn what_is_broken_is_refused() {
+fn malformed_requests_are_rejected() {
     let thrift = include_bytes!("recorded/jaeger.thrift");
     for end in 0..thrift.len() {
         assert!(jaeger::thrift::batch(&thrift[..end]).is_err(), "{end}");

@@ -86,7 +86,9 @@ impl Spans {
         self.items += 1;
         self.bytes += spans.len() - before;
         if self.bytes > LARGEST {
-            return Err(Refusal::Malformed(format!("its spans have more than {LARGEST} bytes; send fewer")));
+            return Err(Refusal::Malformed(format!(
+                "the converted spans exceed {LARGEST} bytes; send fewer spans per request"
+            )));
         }
         Ok(())
     }

@@ -31,7 +31,7 @@ const OF_AN_ATTEMPT: [&str; 5] = ["baggage", "grpc-timeout", "traceparent", "tra
 
 /// The error message for a signal without consumers. As in Alloy, such requests are rejected.
 pub(super) fn nobody_gets(kind: Kind) -> String {
-    format!("this receiver takes no {}: its block output names nobody for them", kind.name())
+    format!("{0} are not accepted: output.{0} is empty", kind.name())
 }
 
 /// A receiver that serves requests.
@@ -95,7 +95,9 @@ impl Door {
         });
         match port.ok_or(Fault::Reloading)?.auth.as_ref().map(Handler::server) {
             Some(Ok(check)) => check.check(request.headers()).map_err(Fault::Unauthenticated),
-            Some(Err(_)) => Err(Fault::Unauthenticated("the receiver's auth can't work")),
+            Some(Err(_)) => {
+                Err(Fault::Unauthenticated("the receiver's auth handler cannot authenticate requests"))
+            }
             None => Ok(Vec::new()),
         }
     }
@@ -151,10 +153,12 @@ impl Fault {
         match self {
             Self::Unauthenticated(text) => (*text).to_owned(),
             Self::Refused(refusal) => refusal.to_string(),
-            Self::Rejected(rejection) => format!("exporting failed: {}", rejection.message),
+            Self::Rejected(rejection) => format!("export failed: {}", rejection.message),
             Self::Reloading => "the receiver is being reloaded; retry the request".to_owned(),
-            Self::Late => "the telemetry is on its way, but not yet safe; send it again".to_owned(),
-            Self::Lost => "the telemetry got lost on its way; send it again".to_owned(),
+            Self::Late => {
+                "timed out waiting for the telemetry to be stored or delivered; retry the request".to_owned()
+            }
+            Self::Lost => "the telemetry was lost in the pipeline; retry the request".to_owned(),
         }
     }
 
@@ -297,7 +301,7 @@ fn unpack(headers: &HeaderMap, body: &Bytes, max: usize) -> Result<Bytes, Refusa
         (
             body.clone(),
             encoding
-                .map_err(|other| Refusal::Unsupported(format!("Content-Encoding {other:?} is not known")))?,
+                .map_err(|other| Refusal::Unsupported(format!("unsupported Content-Encoding {other:?}")))?,
         )
     };
     let unpacked = encoding.unpack(&body, max).map_err(|error| match error {

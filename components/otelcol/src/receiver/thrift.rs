@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
         done
     }
 
-    /// Calls `see` for each field of a struct. `see` must read or skip the value.
+    /// Calls `visit` for each field of a struct. `visit` must read or skip the value.
     pub fn fields(&mut self, see: &mut dyn FnMut(&mut Self, i64, Type) -> Result<()>) -> Result<()> {
         self.deeper(|reader| {
             let mut number = 0;
@@ -144,7 +144,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Calls `see` for each element of a list or set.
+    /// Calls `visit` for each element of a list or set.
     pub fn list(&mut self, see: &mut dyn FnMut(&mut Self, Type) -> Result<()>) -> Result<()> {
         let (code, count) = match self.protocol {
             Protocol::Binary => (self.byte()?, self.length()?),

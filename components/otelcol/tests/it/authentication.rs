@@ -102,7 +102,7 @@ async fn sent_tenant(
     let requests = backend.take();
     let mut values = requests[0].headers().get_all("x-tenant").iter();
     let value = values.next().map(|value| value.to_str().unwrap().to_owned());
-    assert!(values.next().is_none(), "the header is sent once");
+    assert!(values.next().is_none(), "the header must be sent once");
     value
 }
 

@@ -80,7 +80,7 @@ fn old_and_new() -> ([Taking; 2], [Taking; 2]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_waited_for_receivers_that_are_replaced_goes_where_the_rest_of_its_traces_goes() {
+async fn queued_spans_of_replaced_backends_follow_their_traces() {
     let (old, new) = old_and_new();
     let folder = tempfile::tempdir().unwrap();
     let balancer = Balancer::start(folder.path(), &old).await;
@@ -98,7 +98,7 @@ async fn what_waited_for_receivers_that_are_replaced_goes_where_the_rest_of_its_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn so_it_does_if_they_are_replaced_while_nothing_runs() {
+async fn queued_spans_follow_traces_after_replacement_while_stopped() {
     let (old, new) = old_and_new();
     let folder = tempfile::tempdir().unwrap();
     let balancer = Balancer::start(folder.path(), &old).await;
@@ -112,7 +112,7 @@ async fn so_it_does_if_they_are_replaced_while_nothing_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_stays_behind_if_the_process_is_killed_while_it_shares_out() {
+async fn crash_during_redistribution_loses_no_traces() {
     let (old, new) = old_and_new();
     let folder = tempfile::tempdir().unwrap();
     let balancer = Balancer::start(folder.path(), &old).await;

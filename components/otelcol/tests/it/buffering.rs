@@ -173,7 +173,7 @@ async fn batch_does_not_delay_a_waiting_sender() {
 }
 
 #[tokio::test]
-async fn batch_holds_the_acknowledgement_of_a_file_source() {
+async fn batch_holds_the_acknowledgment_of_a_file_source() {
     assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, true), (false, 0));
 }
 

@@ -67,7 +67,7 @@ fn metrics(all: &Value, resource: usize) -> Vec<Value> {
 }
 
 #[test]
-fn spans_are_counted_and_measured() {
+fn spanmetrics_counts_spans_and_records_durations() {
     let settings = "histogram {\nunit = \"s\"\nexplicit { buckets = [\"10ms\", \"1s\"] }\n}\ndimension { name = \"method\" }\nexemplars { enabled = true }\nexclude_dimensions = [\"span.kind\"]";
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("web", span("0000000000000002", "", 2, 500))];
     let all = made::<SpanMetrics>(settings, Kind::Metrics, &spans);
@@ -88,7 +88,7 @@ fn spans_are_counted_and_measured() {
 }
 
 #[test]
-fn requests_between_services_are_pairs_of_spans() {
+fn servicegraph_pairs_client_and_server_spans() {
     let spans = [
         ("shop", span("0000000000000001", "", 3, 20)),
         ("db", span("0000000000000002", "0000000000000001", 2, 15)),
@@ -113,7 +113,7 @@ fn requests_between_services_are_pairs_of_spans() {
 }
 
 #[test]
-fn lines_tell_of_spans() {
+fn spanlogs_emits_lines_for_root_spans() {
     let settings = "roots = true\nspan_attributes = [\"method\"]\nlabels = [\"svc\"]";
     let spans = [
         ("web", span("0000000000000001", "", 2, 5)),
@@ -128,7 +128,7 @@ fn lines_tell_of_spans() {
 }
 
 #[test]
-fn hosts_are_told() {
+fn host_info_reports_each_host() {
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("db", span("0000000000000002", "", 2, 5))];
     let all = made::<HostInfo>("", Kind::Metrics, &spans);
     let metrics = metrics(&all, 0);
@@ -141,7 +141,7 @@ fn hosts_are_told() {
 }
 
 #[test]
-fn spans_are_counted_by_condition() {
+fn count_applies_conditions_and_attributes() {
     let spans = [
         ("web", span("0000000000000001", "", 2, 5)),
         ("web", span("0000000000000002", "", 2, 500)),

@@ -43,7 +43,7 @@ fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests:
         receipt.settle();
     }
     processor.release(true, &next);
-    assert_eq!(safe.load(Ordering::Relaxed), requests.len(), "senders hear that all is safe");
+    assert_eq!(safe.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
     let items = collected.items();
     let all: Vec<u8> = collected
         .take()
@@ -51,7 +51,11 @@ fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests:
         .flat_map(|given| given.parts())
         .flat_map(|part| part.bytes.to_vec())
         .collect();
-    assert_eq!(items, Telemetry::received(kind, all.clone().into()).unwrap().items(), "said and there");
+    assert_eq!(
+        items,
+        Telemetry::received(kind, all.clone().into()).unwrap().items(),
+        "the item count must match the encoded items"
+    );
     if all.is_empty() { String::new() } else { to_json(kind, &all) }
 }
 
@@ -78,7 +82,7 @@ fn attributes(pairs: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn attributes_are_edited() {
+fn attributes_processor_applies_actions() {
     let before = spans(
         "",
         &[&format!(r#""name":"a",{}"#, attributes(&[("url", "/user/7?x"), ("gone", "1"), ("n", "12")]))],
@@ -135,7 +139,7 @@ fn attributes_are_edited() {
 }
 
 #[test]
-fn statements_edit_records_events_and_resources() {
+fn transform_edits_records_events_and_resources() {
     let before = logs(
         &attributes(&[("service.name", "web")]),
         &[r#""severityText":"WARN","body":{"stringValue":"hello"}"#],
@@ -164,7 +168,7 @@ fn statements_edit_records_events_and_resources() {
 }
 
 #[test]
-fn a_statement_that_fails_costs_what_the_mode_says() {
+fn failed_statement_is_handled_by_error_mode() {
     let before = logs("", &[r#""body":{"stringValue":"no JSON"}"#]);
     for (mode, after) in [("ignore", &*before), ("silent", &before), ("propagate", "")] {
         let settings = format!(
@@ -175,7 +179,7 @@ fn a_statement_that_fails_costs_what_the_mode_says() {
 }
 
 #[test]
-fn what_a_condition_fits_is_dropped() {
+fn filter_drops_matching_items() {
     let [health, user] = [r#""name":"/health""#, r#""name":"/user","events":[{"name":"x"},{"name":"y"}]"#];
     let before = spans("", &[health, user]);
     for (settings, after) in [
@@ -193,7 +197,7 @@ fn what_a_condition_fits_is_dropped() {
 }
 
 #[test]
-fn spans_get_names_and_statuses() {
+fn span_processor_sets_names_and_statuses() {
     let before =
         |name: &str| spans("", &[&format!(r#""name":"{name}",{}"#, attributes(&[("method", "GET")]))]);
     let with = |name: &str, pairs: &[(&str, &str)], more: &str| {
@@ -220,7 +224,7 @@ fn spans_get_names_and_statuses() {
 }
 
 #[test]
-fn attributes_move_to_the_resource() {
+fn groupbyattrs_moves_attributes_to_the_resource() {
     let record = |host: &str, body: &str| {
         format!(r#""body":{{"stringValue":"{body}"}},{}"#, attributes(&[("host", host), ("k", "v")]))
     };
@@ -236,7 +240,7 @@ fn attributes_move_to_the_resource() {
 }
 
 #[test]
-fn a_share_of_the_traces_stays() {
+fn probabilistic_sampler_keeps_configured_percentage() {
     // Trace IDs whose last seven bytes are spread evenly.
     let span = |at: u64| format!(r#""traceId":"0123456789abcdef00{:014x}","name":"a""#, at << 46);
     let all: Vec<String> = (0..1000).map(span).collect();
@@ -327,7 +331,7 @@ fn told(points: &[(&str, &str, &str)]) -> Vec<(String, String, String)> {
 }
 
 #[test]
-fn deltas_add_up() {
+fn deltatocumulative_accumulates_deltas() {
     let run = |requests: &[String]| {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();
         points(&edited_all::<DeltaToCumulative>("", Kind::Metrics, &requests))
@@ -349,7 +353,7 @@ fn deltas_add_up() {
 }
 
 #[test]
-fn the_order_of_a_resources_attributes_makes_no_other_series() {
+fn resource_attribute_order_does_not_change_the_series() {
     let of = |resource: &[(&str, &str)], time: u64| {
         let sum = sum(1, "a", &[(10, time, r#""asInt":"5""#)]);
         sum.replace(r#""resource":{}"#, &format!(r#""resource":{{{}}}"#, attributes(resource)))
@@ -388,18 +392,18 @@ fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[
 }
 
 #[test]
-fn histograms_with_a_scale_are_added_up_and_taken_apart() {
+fn exponential_histograms_convert_in_both_directions() {
     let added = |both| second_of::<DeltaToCumulative>(1, both);
     assert_eq!(added([(3, -3, &[1, 2, 3]), (2, -1, &[4, 5])]), "scale 2, max Some(1.0), from -2 0:1 1:9 2:5");
     // Distant buckets reduce the scale instead of increasing the number of buckets.
     assert_eq!(added([(20, 8, &[1]), (20, 1008, &[1])]), "scale 17, max Some(1.0), from 1 0:1 125:1");
     let since = |both| second_of::<CumulativeToDelta>(2, both);
     assert_eq!(since([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");
-    assert_eq!(since([(2, 1, &[7]), (2, 1, &[3])]), "", "it has begun anew");
+    assert_eq!(since([(2, 1, &[7]), (2, 1, &[3])]), "", "the point after a reset must be dropped");
 }
 
 #[test]
-fn sums_become_deltas() {
+fn cumulativetodelta_converts_sums_and_histograms() {
     let run = |settings: &str, requests: &[String]| {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();
         let made = edited_all::<CumulativeToDelta>(settings, Kind::Metrics, &requests);
@@ -422,15 +426,15 @@ fn sums_become_deltas() {
     assert_eq!(
         run("", &restarted),
         told(&[("1", "25", "3"), ("1", "30", "1")]),
-        "a fall alone is no beginning"
+        "a decrease without a new start time must be dropped"
     );
     let others = "include {\nmetrics = [\"^x\"]\nmatch_type = \"regexp\"\n}";
-    assert_eq!(run(others, &sums).len(), 3, "as they are");
+    assert_eq!(run(others, &sums).len(), 3, "metrics that are not included must pass through unchanged");
     assert_eq!(run("exclude {\nmetric_types = [\"sum\"]\n}", &sums)[0].0, "2");
 }
 
 #[test]
-fn last_points_go_on() {
+fn interval_forwards_latest_points() {
     let sums = [
         sum(2, "a", &[(10, 20, r#""asInt":"5""#), (10, 30, r#""asInt":"7""#)]),
         sum(2, "a", &[(10, 25, r#""asInt":"6""#)]),

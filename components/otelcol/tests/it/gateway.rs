@@ -14,7 +14,7 @@ use testkit::server::{Server, answer};
 use crate::stage::{BOTH, Taking, client, grpc, http, request, telemetry, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_kinds_arrive_in_every_form() {
+async fn all_signals_arrive_with_every_transport_and_compression() {
     let taking = Taking::new(BOTH);
     let [to_grpc, to_http] = taking.addresses()[..] else { panic!("two servers") };
     for compression in ["gzip", "zlib", "deflate", "snappy", "zstd", "none", ""] {
@@ -38,7 +38,7 @@ async fn all_kinds_arrive_in_every_form() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn json_arrives_too() {
+async fn json_encoded_requests_arrive() {
     let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
     let address = taking.addresses()[0];
     let source = format!("encoding = \"json\"\nclient {{ endpoint = \"http://{address}\" }}");
@@ -48,7 +48,7 @@ async fn json_arrives_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_too_large_for_the_receiver_comes_in_pieces() {
+async fn oversized_requests_are_split() {
     let taking = Taking::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"20KiB\" }");
     let sending = grpc(taking.addresses()[0], "compression = \"none\"");
     sending.input.consume(telemetry(Kind::Traces, 5000)); // About 200 KB.
@@ -61,7 +61,7 @@ async fn what_is_too_large_for_the_receiver_comes_in_pieces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_lost_while_the_receiver_has_no_room() {
+async fn backpressure_from_receiver_loses_no_data() {
     let taking = Taking::new(BOTH);
     taking.collected.queue().set_room(Room::Full);
     let [to_grpc, to_http] = taking.addresses()[..] else { panic!("two servers") };
@@ -97,7 +97,7 @@ const LOGS: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
 const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn http_is_answered_as_the_protocol_says() {
+async fn http_statuses_follow_the_otlp_specification() {
     let taking = Taking::new("http {\nendpoint = \"127.0.0.1:0\"\nmax_request_body_size = \"1KiB\" }");
     let good = request(Kind::Traces, 1);
     for (path, headers, body, expected) in [
@@ -124,7 +124,7 @@ async fn http_is_answered_as_the_protocol_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_huge_resource_with_very_many_items_is_too_large() {
+async fn huge_resource_with_many_items_is_rejected() {
     let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
     let resource = format!(r#"{{"attributes":[{{"key":"{}"}}]}}"#, "k".repeat(1 << 20));
     for (records, expected) in [(1000, 200), (1100, 413)] {
@@ -135,13 +135,13 @@ async fn a_huge_resource_with_very_many_items_is_too_large() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_sends_in_vain_is_told() {
+async fn signal_without_output_is_rejected() {
     let taking = Taking::new(&format!("{BOTH}\noutput {{ traces = [to] }}"));
     let (_, headers, _) = post(&taking, LOGS, &[GRPC], framed(&request(Kind::Logs, 1))).await;
     assert_eq!(headers["grpc-status"], "12", "{headers:?}");
     let http = Taking::new("http { endpoint = \"127.0.0.1:0\" }\noutput { traces = [to] }");
     let (status, _, body) = post(&http, "/v1/logs", &[PROTOBUF], request(Kind::Logs, 1)).await;
-    assert_eq!((status, body.starts_with(b"this receiver takes no logs")), (404, true), "{body:?}");
+    assert_eq!((status, body.starts_with(b"logs are not accepted")), (404, true), "{body:?}");
 }
 
 /// Wraps a message in a gRPC frame.
@@ -153,7 +153,7 @@ fn framed(message: &[u8]) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_are_answered_as_the_protocol_says() {
+async fn grpc_statuses_follow_the_otlp_specification() {
     let taking = Taking::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"1KiB\" }");
     let good = framed(&request(Kind::Traces, 1));
     for (path, body, expected) in [
@@ -169,7 +169,7 @@ async fn calls_are_answered_as_the_protocol_says() {
     taking.collected.queue().set_room(Room::Full);
     let (_, headers, _) = post(&taking, TRACES, &[GRPC], good).await;
     assert_eq!(headers["grpc-status"], "14");
-    assert!(headers.contains_key("grpc-status-details-bin"), "when to come again");
+    assert!(headers.contains_key("grpc-status-details-bin"), "the response must include a retry delay");
     let metrics = taking.setup.metrics().text();
     assert_eq!(value(&metrics, "rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\""), Some(2));
 }
@@ -180,7 +180,7 @@ fn value(metrics: &str, beginning: &str) -> Option<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_are_measured_on_both_sides() {
+async fn rpc_metrics_are_recorded_by_client_and_server() {
     let taking = Taking::new(BOTH);
     let sending = grpc(taking.addresses()[0], "");
     sending.input.consume(telemetry(Kind::Logs, 100));
@@ -200,7 +200,7 @@ async fn calls_are_measured_on_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_call_the_receiver_as_they_are_told() {
+async fn configured_authority_and_host_header_are_sent() {
     // Separate servers, because the gRPC exporter retries a response without a gRPC status.
     let first = Server::start(|_| answer(400, "")).await;
     let second = Server::start(|_| answer(400, "")).await;
@@ -222,7 +222,7 @@ async fn requests_call_the_receiver_as_they_are_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn browsers_may_send_from_pages_that_are_allowed() {
+async fn cors_headers_are_sent_only_to_allowed_origins() {
     let taking =
         Taking::new("http {\nendpoint = \"127.0.0.1:0\"\ncors { allowed_origins = [\"http://a\"] } }");
     for (origin, allowed) in [("http://a", true), ("http://b", false)] {
@@ -233,7 +233,7 @@ async fn browsers_may_send_from_pages_that_are_allowed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn json_and_protobuf_say_the_same() {
+async fn json_requests_decode_like_protobuf() {
     let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
     for kind in Kind::ALL {
         let json = to_json(kind, &request(kind, 2));

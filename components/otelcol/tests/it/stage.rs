@@ -145,7 +145,7 @@ pub async fn until(is_so: impl Fn() -> bool) {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("it did not come to that");
+    panic!("timed out waiting for the condition");
 }
 
 /// Builds an HTTP client with default settings, like that of an SDK.

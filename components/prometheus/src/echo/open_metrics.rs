@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_stand_by_families_with_the_suffixes_of_their_types() {
+    fn samples_are_grouped_by_family_with_type_suffixes() {
         use MetricType::{Counter, Gauge};
         let text = exposition(&batch(&[
             (&[("__name__", "a_total"), ("x", "q\"\\\n")], Some(Counter), 1.0),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn exemplars_and_beginnings_are_where_they_may_be() {
+    fn exemplars_and_created_appear_only_where_allowed() {
         let exemplar = |row, timestamp| {
             (row, Exemplar { labels: [("trace_id", "t")].into_iter().collect(), value: 0.5, timestamp })
         };
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_an_exposition_too() {
+    fn empty_batch_is_only_eof() {
         assert_eq!(exposition(&batch(&[])), "# EOF\n");
         assert_eq!([seconds(-1), seconds(1_700_000_000_042)], ["-0.001", "1700000000.042"]);
     }

@@ -80,7 +80,7 @@ impl Arguments {
     fn check(&self) -> Result<(), String> {
         if !["endpoints", "endpointslice"].contains(&self.kubernetes_role.as_str()) {
             return Err(format!(
-                "kubernetes_role {:?} is neither endpoints nor endpointslice",
+                "kubernetes_role must be \"endpoints\" or \"endpointslice\", got {:?}",
                 self.kubernetes_role
             ));
         }

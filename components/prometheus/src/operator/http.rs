@@ -75,7 +75,8 @@ pub(super) fn refuse_files(http: &Http) -> Result<(), String> {
     ] {
         if !value.is_empty() {
             return Err(format!(
-                "{field} is only allowed in ServiceMonitors, and with allow_arbitrary_file_access = true in the component; or use {instead}"
+                "{field} is only allowed in ServiceMonitors with allow_arbitrary_file_access = true; use \
+                 {instead} instead"
             ));
         }
     }

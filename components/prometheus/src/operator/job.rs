@@ -115,7 +115,7 @@ pub struct Chosen {
 }
 
 impl Chosen {
-    /// Converts the selectors of a monitor in the namespace `home`.
+    /// Converts the selectors of a monitor in the given namespace.
     pub fn new(selector: &LabelSelector, namespaces: &NamespaceSelector, home: &str) -> Result<Self, String> {
         let namespaces = match (namespaces.any, &namespaces.match_names[..]) {
             (true, _) => Vec::new(),
@@ -245,7 +245,7 @@ pub(super) fn time(field: &str, text: &str) -> Result<Option<Duration>, String> 
     }
     duration::parse(text)
         .map(Some)
-        .ok_or_else(|| format!("{field} {text:?} is no duration; write 30s or 1m30s"))
+        .ok_or_else(|| format!("{field} {text:?} is not a valid duration; use a value such as 30s or 1m30s"))
 }
 
 /// Deserializes part of a monitor. The error includes the field's location if it is known.

@@ -186,7 +186,10 @@ impl<K: Kind> Component for Operator<K> {
             discovery: setup.services().get::<Cluster>().map(|cluster| cluster.discovery_status(setup.id())),
             broken: setup
                 .metrics()
-                .gauge("collector_operator_broken_monitors", "Monitors that can't be followed in full.")
+                .gauge(
+                    "collector_operator_broken_monitors",
+                    "Number of monitors that could not be fully applied.",
+                )
                 .map_err(BuildError::new)?,
             arguments,
         };
@@ -354,14 +357,7 @@ impl<K: Kind> Operator<K> {
             let entry = (namespace.clone(), name.clone(), error.clone());
             if !self.logged.contains(&entry) {
                 let (component_id, kind) = (setup.id(), K::RESOURCE.plural);
-                tracing::warn!(
-                    component_id,
-                    kind,
-                    namespace,
-                    name,
-                    error,
-                    "a monitor can't be followed in full"
-                );
+                tracing::warn!(component_id, kind, namespace, name, error, "failed to fully apply a monitor");
             }
             told.insert(entry);
         }
@@ -383,7 +379,7 @@ impl<K: Kind> Operator<K> {
             return setup.health().unhealthy(failures.join("; "));
         }
         if !is_known {
-            return setup.health().healthy(format!("reading {}", K::RESOURCE.plural));
+            return setup.health().healthy(format!("loading {}", K::RESOURCE.plural));
         }
         let broken: Vec<&MonitorInfo> =
             self.read.iter().filter(|info| !info.reconcile_error.is_empty()).collect();
@@ -398,16 +394,16 @@ impl<K: Kind> Operator<K> {
         told.extend(self.targets.remarks());
         if let Some(MonitorInfo { namespace, name, reconcile_error, .. }) = broken.first() {
             told.push(format!(
-                "{} can't be followed in full, one of them {namespace}/{name}: {reconcile_error}",
+                "{} could not be fully applied, for example {namespace}/{name}: {reconcile_error}",
                 broken.len()
             ));
         }
         if let Some(MonitorInfo { namespace, name, .. }) = idle.next().filter(|_| self.targets.are_complete())
         {
-            told.push(format!("{} match nothing, one of them {namespace}/{name}", idle.count() + 1));
+            told.push(format!("{} match no targets, for example {namespace}/{name}", idle.count() + 1));
         }
         if let Some((name, why)) = down.first() {
-            told.push(format!("{} jobs don't work, one of them {name}: {why}", down.len()));
+            told.push(format!("{} jobs are unhealthy, for example {name}: {why}", down.len()));
         }
         let told = told.join(", ");
         if !down.is_empty() && down.len() == self.jobs.values().filter(|job| job.targets() > 0).count() {

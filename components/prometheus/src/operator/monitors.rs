@@ -11,7 +11,7 @@ use super::secrets::Reference;
 use super::{Arguments, Kind};
 
 /// The error suffix for a monitor that an edit made invalid.
-const STAYS: &str = "; what it said before goes on until the next start";
+const STAYS: &str = "; the previous configuration stays in effect until the next restart";
 
 pub(super) struct Monitors<K> {
     views: Vec<View<K>>,
@@ -57,7 +57,7 @@ impl<K: Kind> Monitors<K> {
         self.views.iter().all(|view| view.is_complete() || view.trouble().is_some())
     }
 
-    /// Parses the changed monitors, or all monitors if `is_anew` is set.
+    /// Parses the changed monitors, or all monitors if requested.
     pub fn read(&mut self, workshop: &Workshop<'_>, is_anew: bool) {
         let generation = workshop.secrets.generation();
         let mut before = std::mem::take(&mut self.known);
@@ -115,7 +115,7 @@ impl<K: Kind> Monitors<K> {
 }
 
 impl<K: Kind> Understood<K> {
-    /// Parses a monitor. Invalid jobs fall back to `before`.
+    /// Parses a monitor. Invalid jobs fall back to their previous configuration.
     fn new(monitor: &Arc<K>, workshop: &Workshop<'_>, before: Option<Self>) -> Self {
         let generation = workshop.secrets.generation();
         let (mut wanted, mut before) = before.map(|before| (before.wanted, before.jobs)).unwrap_or_default();

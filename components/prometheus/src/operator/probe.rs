@@ -50,7 +50,7 @@ fn job(workshop: &Workshop<'_>, name: &str, namespace: &str, said: &Value) -> Re
     let source = match (&spec.targets.static_config, &spec.targets.ingress) {
         (Some(targets), _) => of_static(&mut rules, targets, url, namespace)?,
         (None, Some(ingress)) => of_ingress(&mut rules, ingress, url, namespace)?,
-        (None, None) => return Err("targets has neither staticConfig nor ingress".to_owned()),
+        (None, None) => return Err("`targets` must contain staticConfig or ingress".to_owned()),
     };
     workshop.job(name, namespace, &scraping, &common, rules, source)
 }

@@ -70,7 +70,7 @@ impl Kind for ScrapeConfig {
         for (field, _) in
             others.iter().filter(|(field, value)| field.ends_with("SDConfigs") && is_used(value))
         {
-            let error = format!("{field} are not supported here; use discovery.* with prometheus.scrape");
+            let error = format!("{field} are not supported; use discovery.* with prometheus.scrape");
             jobs.push((place(field, 0), Err(error)));
         }
         Ok(jobs)

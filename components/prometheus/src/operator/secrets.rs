@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use super::spec::KeyOf;
 
 /// The error text for a value whose first read is in progress.
-pub const BEING_READ: &str = "is being read";
+pub const BEING_READ: &str = "is still loading";
 
 /// Kind, namespace and name.
 pub type Reference = (Holder, String, String);
@@ -27,7 +27,7 @@ pub struct Secrets {
     changed: Arc<Notify>,
     /// Incremented on each change.
     generation: Arc<AtomicU64>,
-    /// The references requested since the last `take_asked`.
+    /// The references requested since they were last taken.
     asked: Mutex<Vec<Reference>>,
 }
 
@@ -63,12 +63,12 @@ impl Secrets {
         let mut all = self.known.lock();
         let known = all.entry(reference).or_insert_with_key(|reference| self.track(reference));
         match &*known.values.lock() {
-            None => Err(format!("the {kind} {namespace}/{name} {BEING_READ}")),
-            Some(Err(error)) => Err(format!("the {kind} {namespace}/{name}: {error}")),
+            None => Err(format!("{kind} {namespace}/{name} {BEING_READ}")),
+            Some(Err(error)) => Err(format!("{kind} {namespace}/{name}: {error}")),
             Some(Ok(values)) => values
                 .get(key)
                 .cloned()
-                .ok_or_else(|| format!("the {kind} {namespace}/{name} has no key {key:?}")),
+                .ok_or_else(|| format!("{kind} {namespace}/{name} has no key {key:?}")),
         }
     }
 
@@ -136,13 +136,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_created_or_changed_secret_is_picked_up_and_an_unused_one_is_dropped() {
+    async fn secret_changes_are_tracked_until_unused() {
         let server = ApiServer::start().await;
         let client = Box::default();
         let secrets = Secrets::new(&Access::Server { url: server.url().parse().unwrap(), client });
         let key = KeyOf { name: "s".to_owned(), key: "k".to_owned() };
         let value = || secrets.value(Holder::Secret, "a", &key);
-        assert_eq!(value().unwrap_err(), "the secret a/s is being read");
+        assert_eq!(value().unwrap_err(), "secret a/s is still loading");
         secrets.changed().await;
         assert!(value().unwrap_err().contains("404"));
         for (stored, expected) in [("eA==", "x"), ("eQ==", "y")] {

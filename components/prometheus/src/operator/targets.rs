@@ -68,7 +68,10 @@ impl<K: Kind> Targets<K> {
         let finding = self.finders[usize::from(chosen.has_nodes)].as_ref()?;
         let seen = finding.namespaces.as_ref().filter(|_| chosen.namespaces.is_empty())?;
         let seen: Vec<&str> = seen.iter().map(String::as_str).collect();
-        Some(format!("the account may not see all namespaces, so only {} count", seen.join(", ")))
+        Some(format!(
+            "the service account cannot access all namespaces, so only {} are watched",
+            seen.join(", ")
+        ))
     }
 
     /// Returns warnings about the watched objects.

@@ -170,7 +170,7 @@ async fn server(kind: &'static str, password: &'static str, body: String) -> u16
 }
 
 #[tokio::test]
-async fn a_service_monitor_s_samples_arrive_with_its_secret_and_its_rules() {
+async fn service_monitor_applies_secret_and_rules() {
     let port = target().await;
     let server = shop(port).await;
     server.apply(monitor("ServiceMonitor", "web", json!({
@@ -211,7 +211,7 @@ async fn a_service_monitor_s_samples_arrive_with_its_secret_and_its_rules() {
 }
 
 #[tokio::test]
-async fn a_pod_monitor_finds_ports_and_one_wrong_endpoint_costs_no_other() {
+async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
     let server = shop(1).await;
     server.apply(monitor("PodMonitor", "web", json!({
         "selector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}, {"key": "old", "operator": "DoesNotExist"}]},
@@ -256,7 +256,7 @@ async fn a_pod_monitor_finds_ports_and_one_wrong_endpoint_costs_no_other() {
 }
 
 #[tokio::test]
-async fn probes_ask_their_prober_about_names_and_ingresses() {
+async fn probes_target_static_names_and_ingresses() {
     let server = shop(1).await;
     server.apply(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "i", "namespace": "shop"},
@@ -294,7 +294,7 @@ async fn probes_ask_their_prober_about_names_and_ingresses() {
 }
 
 #[tokio::test]
-async fn scrape_configs_name_targets_and_crds_may_come_later() {
+async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
     let server = ApiServer::start().await;
     let world = World::start::<ScrapeConfig>(&server, "selector {\nmatch_labels = {\"x\" = \"y\"}\n}");
     world.told("scrapeconfigs.monitoring.coreos.com are not installed").await;
@@ -327,12 +327,12 @@ async fn scrape_configs_name_targets_and_crds_may_come_later() {
             ),
         ])
         .await;
-    world.told("kubernetesSDConfigs are not supported here").await;
+    world.told("kubernetesSDConfigs are not supported;").await;
     world.stop().await;
 }
 
 #[tokio::test]
-async fn rules_see_what_prometheus_gives_and_change_no_report() {
+async fn rules_see_default_labels_and_skip_report_series() {
     let port = server("text/plain", "GET", "a 1\nb 1\nkeep{x=\"1\"} 1\n".to_owned()).await;
     let server = shop(port).await;
     let copy = |from: &str, to: &str| json!({"sourceLabels": [from], "targetLabel": to});
@@ -361,7 +361,7 @@ async fn rules_see_what_prometheus_gives_and_change_no_report() {
 }
 
 #[tokio::test]
-async fn a_monitor_that_wants_more_than_the_account_may_see_costs_no_other() {
+async fn forbidden_monitor_does_not_affect_others() {
     let server = shop(1).await;
     for resource in ["pods", "podmonitors"] {
         let group = if resource == "pods" { "" } else { "monitoring.coreos.com" };
@@ -391,12 +391,12 @@ async fn a_monitor_that_wants_more_than_the_account_may_see_costs_no_other() {
     ));
     let world = World::start_as::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
     until("both", || world.targets().len() == 2).await;
-    world.told("the account may not see all namespaces, so only shop count").await;
+    world.told("the service account cannot access all namespaces, so only shop are watched").await;
     world.stop().await;
 }
 
 #[tokio::test]
-async fn targets_come_and_go_while_a_monitor_or_the_server_is_wrong() {
+async fn targets_update_while_monitor_or_server_fails() {
     let server = shop(1).await;
     let endpoint = |more: Value| {
         let mut endpoint = json!({"port": "http"});
@@ -408,7 +408,7 @@ async fn targets_come_and_go_while_a_monitor_or_the_server_is_wrong() {
     until("the first pod", || world.targets().len() == 1).await;
     server.apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ca", "namespace": "shop"}, "data": {"ca": "garbage"}}));
     server.apply(endpoint(json!({"tlsConfig": {"ca": {"configMap": {"name": "ca", "key": "ca"}}}})));
-    world.told("can't be followed in full, one of them shop/web").await;
+    world.told("could not be fully applied, for example shop/web").await;
     server.apply(json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "new", "namespace": "shop"},
         "spec": {"containers": [{"name": "c", "ports": [{"name": "http", "containerPort": 2}]}]},
@@ -420,19 +420,24 @@ async fn targets_come_and_go_while_a_monitor_or_the_server_is_wrong() {
     server.faults(|faults| faults.refuse = Some(("/podmonitors".to_owned(), refusal)));
     world.update(&server, "selector {\nmatch_labels = {\"team\" = \"x\"}\n}");
     world.told("can't watch podmonitors").await;
-    assert_eq!(world.targets().len(), 2, "what can't be seen is not gone");
+    assert_eq!(world.targets().len(), 2, "targets are kept while the watch fails");
     server.faults(|faults| faults.refuse = None);
     world.expect(&[]).await;
     world.stop().await;
 }
 
 #[test]
-fn arguments_that_can_t_work_are_refused() {
+fn invalid_arguments_are_rejected() {
     let check = |more: &str| {
         syntax::decode_str::<Arguments>(&format!("forward_to = []\n{more}"), &Scope::new()).map(drop)
     };
     assert!(check("").is_ok());
-    assert!(check("kubernetes_role = \"pod\"").unwrap_err().to_string().contains("neither endpoints nor"));
+    assert!(
+        check("kubernetes_role = \"pod\"")
+            .unwrap_err()
+            .to_string()
+            .contains("must be \"endpoints\" or \"endpointslice\"")
+    );
     let error = check("selector {\nmatch_expression {\nkey = \"a\"\noperator = \"In\"\n}\n}")
         .unwrap_err()
         .to_string();

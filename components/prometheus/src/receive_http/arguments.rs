@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_alloys() {
+    fn defaults_match_alloy() {
         let arguments = decode("").unwrap();
         assert!(arguments.accepts(Version::V1) && !arguments.accepts(Version::V2));
         assert_eq!(arguments.options(), Options::default());
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused() {
+    fn invalid_arguments_are_rejected() {
         for (source, part) in [
             ("accepted_remote_write_protobuf_messages = []".to_owned(), "must not be empty"),
             (
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn experimental_arguments_are_known_as_such() {
+    fn experimental_arguments_are_reported() {
         for (source, part) in [
             ("append_metadata = true", "append_metadata"),
             ("enable_type_and_unit_labels = true", "enable_type_and_unit_labels"),

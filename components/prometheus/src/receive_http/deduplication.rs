@@ -67,7 +67,7 @@ mod tests {
     const WRITTEN: Written = Written { samples: 1, histograms: 2, exemplars: 3, rejected: None };
 
     #[test]
-    fn what_was_taken_is_remembered_and_told_apart() {
+    fn accepted_requests_are_cached_by_body() {
         let deduplication = Deduplication::new();
         let (a, b) = (deduplication.key(b"a"), deduplication.key(b"b"));
         assert_ne!(a, b);
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_forgotten() {
+    fn oldest_entries_are_evicted() {
         let deduplication = Deduplication::new();
         for key in 0..=MAX_KNOWN as u128 {
             deduplication.note_taken(key, WRITTEN);

@@ -36,11 +36,11 @@ const EXEMPLARS: HeaderName = HeaderName::from_static("x-prometheus-remote-write
 /// Handles a request.
 pub(super) async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     if request.uri().path() != PATH {
-        return push_source::text(StatusCode::NOT_FOUND, &format!("only {PATH} is here"));
+        return push_source::text(StatusCode::NOT_FOUND, &format!("not found; the only endpoint is {PATH}"));
     }
     write(&intake, request).await.unwrap_or_else(|refusal| {
         intake.push.metrics.rejected.with_label_values(&[refusal.reason()]).inc();
-        tracing::debug!(component_id = &*intake.id, error = %refusal, "a request was not taken");
+        tracing::debug!(component_id = &*intake.id, error = %refusal, "rejected a request");
         refusal.reply()
     })
 }
@@ -65,7 +65,7 @@ async fn write(intake: &Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
         && let Some(written) = component.deduplication.taken(key)
     {
         component.metrics.repeated.inc();
-        return Ok(written_reply(version, written, "the reasons were in the response to the first attempt"));
+        return Ok(written_reply(version, written, "see the response to the first attempt for the reasons"));
     }
     let size = body.len();
     intake.process(body, size, move |intake, body| take(intake, body, key, packing, version)).await
@@ -111,11 +111,11 @@ fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals, dropped_exemplars: u64
     if due && logged.compare_exchange(last, now, Relaxed, Relaxed).is_ok() {
         tracing::warn!(
             component_id = &*intake.id,
-            left_out = refusals.count,
+            rejections = refusals.count,
             samples = refusals.samples,
             exemplars = dropped_exemplars,
             reason = if refusals.count > 0 { refusals.text() } else { INVALID_EXEMPLAR.to_owned() },
-            "left out what can't be stored"
+            "dropped invalid data from a request"
         );
     }
 }
@@ -138,8 +138,10 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
     let Some(value) = headers.get(CONTENT_TYPE).filter(|value| !value.is_empty()) else {
         return Ok(Version::V1);
     };
-    let value =
-        value.to_str().map_err(|_| Refusal::Unsupported("the content type is no text".to_owned()))?.trim();
+    let value = value
+        .to_str()
+        .map_err(|_| Refusal::Unsupported("the content type is not valid ASCII".to_owned()))?
+        .trim();
     let mut parts = value.split(';');
     let media = parts.next().unwrap_or_default();
     if media != "application/x-protobuf" {
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_content_type_names_the_message() {
+    fn content_type_selects_protocol_version() {
         for first in [
             None,
             Some(""),
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn other_content_types_are_refused() {
+    fn unsupported_content_types_are_rejected() {
         for (content_type, part) in [
             ("text/plain", "expected application/x-protobuf"),
             ("application/x-protobuf;proto=x", "unknown remote write protobuf message"),

@@ -32,22 +32,23 @@ impl Metrics {
             )?,
             rejected_samples: IntCounter::new(
                 "collector_receive_http_rejected_samples_total",
-                "Invalid samples and histograms that were rejected with status 400.",
+                "Total number of invalid samples and histograms rejected with status 400.",
             )?,
             rejected: IntCounterVec::new(
                 Opts::new(
                     "collector_receive_http_rejected_requests_total",
-                    "Requests that were not taken, by reason.",
+                    "Total number of rejected requests, by reason.",
                 ),
                 &["reason"],
             )?,
             repeated: IntCounter::new(
                 "collector_receive_http_repeated_requests_total",
-                "Requests that were sent again although they had been taken, and were not handed on a second time.",
+                "Total number of retried requests that were already accepted and were not forwarded again.",
             )?,
             dropped_exemplars: IntCounter::new(
                 "collector_receive_http_dropped_exemplars_total",
-                "Exemplars that were too long, too far in the future, or of an invalid series.",
+                "Total number of exemplars dropped because they were too long, too far in the future, or \
+                 part of an invalid series.",
             )?,
         };
         registry.register(Box::new(metrics.invalid_samples.clone()))?;
@@ -72,10 +73,12 @@ impl DecoderMetrics {
     pub fn new(decoder: Arc<ArcSwap<RequestDecoder>>) -> Result<Self, prometheus::Error> {
         let series = Opts::new(
             "collector_receive_http_series_total",
-            "Series of requests, by whether they were known from earlier ones.",
+            "Total number of received series, by whether they were cached from earlier requests.",
         );
-        let bytes =
-            IntGauge::new("collector_receive_http_known_series_bytes", "Memory that known series take.")?;
+        let bytes = IntGauge::new(
+            "collector_receive_http_known_series_bytes",
+            "Memory used by cached series, in bytes.",
+        )?;
         Ok(Self { decoder, series: IntCounterVec::new(series, &["known"])?, bytes, last: Mutex::default() })
     }
 }

@@ -119,13 +119,13 @@ fn packed(message: &WriteRequest) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_push_goes_to_every_receiver_and_is_answered_with_204() {
+async fn push_reaches_every_receiver_and_returns_204() {
     let stage = Stage::new(2, "");
     let answered = stage.push(&message(3)).await;
     assert_eq!((answered.status, answered.text.as_str()), (204, ""));
     assert!(
         !answered.headers.keys().any(|name| name.as_str().starts_with("x-prometheus-remote-write")),
-        "that would mean 2.0"
+        "these headers would indicate support for 2.0"
     );
     assert_eq!((stage.collected(0).samples(), stage.collected(1).samples()), (3, 3));
     assert!(stage.metric("prometheus_forwarded_samples_total 3"));
@@ -133,7 +133,7 @@ async fn a_push_goes_to_every_receiver_and_is_answered_with_204() {
 }
 
 #[tokio::test]
-async fn senders_of_2_0_are_told_what_was_written() {
+async fn v2_response_reports_written_counts() {
     let stage = Stage::new(1, "");
     // Symbols "", "__name__", "m"; a series of 1, 2 with a sample and one of 1, 0, which has no name.
     let request = [
@@ -155,13 +155,13 @@ async fn senders_of_2_0_are_told_what_was_written() {
     let with_bad = [&request[..], &[0x2a, 6, 0x0a, 2, 1, 0, 0x12, 0]].concat();
     let answered = stage.send(v2(), body(&with_bad)).await;
     assert_eq!((answered.status, written(&answered)), (400, ["1", "0", "0"].map(str::to_owned)));
-    assert!(answered.text.contains("no metric name"), "{}", answered.text);
+    assert!(answered.text.contains("missing metric name"), "{}", answered.text);
     assert_eq!(stage.collected(0).samples(), 2);
     assert!(stage.metric("prometheus_api_remote_write_invalid_labels_samples_total 1"));
 }
 
 #[tokio::test]
-async fn what_prometheus_does_not_take_is_refused_with_its_status() {
+async fn invalid_requests_get_prometheus_status_codes() {
     let stage = Stage::new(1, "");
     let body = packed(&message(1));
     let post = |path: &'static str| Request::post(path);
@@ -195,11 +195,7 @@ async fn what_prometheus_does_not_take_is_refused_with_its_status() {
         assert!(!answered.headers.contains_key("retry-after"));
     }
     assert_eq!(stage.collected(0).samples(), 0);
-    assert_eq!(
-        stage.send(post(handler::PATH), body).await.status,
-        204,
-        "without any headers it is 1.0 in snappy"
-    );
+    assert_eq!(stage.send(post(handler::PATH), body).await.status, 204, "the default is 1.0 with snappy");
     for (reason, count) in [("method", 1), ("unsupported", 4), ("malformed", 4), ("too_large", 1)] {
         assert!(
             stage.metric(&format!(
@@ -211,7 +207,7 @@ async fn what_prometheus_does_not_take_is_refused_with_its_status() {
 }
 
 #[tokio::test]
-async fn zstd_is_taken_as_well() {
+async fn zstd_is_accepted() {
     let stage = Stage::new(1, "");
     let body = zstd::bulk::compress(&message(3).encode_to_vec(), 1).unwrap();
     let request = Request::post(handler::PATH).header("content-encoding", "zstd");
@@ -220,7 +216,7 @@ async fn zstd_is_taken_as_well() {
 }
 
 #[tokio::test]
-async fn version_2_0_is_refused_unless_it_is_configured() {
+async fn v2_is_rejected_unless_configured() {
     let stage = Stage::new(1, "accepted_remote_write_protobuf_messages = [\"prometheus.WriteRequest\"]");
     let answered = stage.send(v2(), packed(&message(1))).await;
     assert_eq!(answered.status, 415);
@@ -228,7 +224,7 @@ async fn version_2_0_is_refused_unless_it_is_configured() {
 }
 
 #[tokio::test]
-async fn what_is_refused_goes_to_nobody_and_arrives_once_when_it_comes_again() {
+async fn rejected_push_is_forwarded_once_on_retry() {
     let stage = Stage::new(2, "");
     let message = message(100);
     for refused in [Room::Full, Room::Blocked] {
@@ -244,7 +240,7 @@ async fn what_is_refused_goes_to_nobody_and_arrives_once_when_it_comes_again() {
 }
 
 #[tokio::test]
-async fn a_request_whose_answer_was_lost_is_not_handed_on_again() {
+async fn retry_of_accepted_request_is_not_forwarded() {
     let stage = Stage::new(1, "");
     let message = message(5);
     assert_eq!(stage.push(&message).await.status, 204);
@@ -258,7 +254,7 @@ async fn a_request_whose_answer_was_lost_is_not_handed_on_again() {
 }
 
 #[tokio::test]
-async fn receivers_that_refuse_show_in_the_health_until_they_take_again() {
+async fn backpressure_is_reported_in_health_until_cleared() {
     let stage = Stage::new(1, "");
     for refused in [Room::Full, Room::Blocked] {
         stage.collected(0).set_room(refused);
@@ -273,13 +269,13 @@ async fn receivers_that_refuse_show_in_the_health_until_they_take_again() {
 }
 
 #[tokio::test]
-async fn without_receivers_pushes_are_taken_and_forgotten() {
+async fn pushes_without_receivers_are_discarded() {
     let stage = Stage::new(0, "");
     assert_eq!(stage.push(&message(1)).await.status, 204);
 }
 
 #[tokio::test]
-async fn new_arguments_take_effect_while_it_runs() {
+async fn update_applies_to_running_component() {
     let mut stage = Stage::new(2, "");
     let address = stage.component.address();
     let only_second = arguments(
@@ -287,7 +283,7 @@ async fn new_arguments_take_effect_while_it_runs() {
         "accepted_remote_write_protobuf_messages = [\"prometheus.WriteRequest\"]",
     );
     stage.component.update(only_second, &stage.setup).await.unwrap();
-    assert_eq!(stage.component.address(), address, "the server goes on");
+    assert_eq!(stage.component.address(), address, "the server is not restarted");
     assert_eq!(stage.push(&message(2)).await.status, 204);
     assert_eq!((stage.collected(0).samples(), stage.collected(1).samples()), (0, 2));
     assert_eq!(stage.send(v2(), packed(&message(1))).await.status, 415);
@@ -303,7 +299,7 @@ async fn new_arguments_take_effect_while_it_runs() {
 }
 
 #[tokio::test]
-async fn arguments_that_cannot_be_had_leave_the_last_good_ones() {
+async fn failed_update_keeps_previous_arguments() {
     let mut stage = Stage::new(1, "");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
@@ -311,7 +307,7 @@ async fn arguments_that_cannot_be_had_leave_the_last_good_ones() {
     let error = stage.component.update(arguments(&[], &http), &stage.setup).await.unwrap_err().to_string();
     assert!(error.contains(&port.to_string()), "{error}");
     assert_eq!(stage.push(&message(1)).await.status, 204);
-    assert_eq!(stage.collected(0).samples(), 1, "receivers too");
+    assert_eq!(stage.collected(0).samples(), 1, "the previous receivers are kept");
     assert!(
         Pushing::<ReceiveHttp>::build(
             arguments(&[], &http),
@@ -322,11 +318,11 @@ async fn arguments_that_cannot_be_had_leave_the_last_good_ones() {
 }
 
 #[tokio::test]
-async fn a_push_that_makes_a_receiver_panic_gets_503_and_its_retry_is_forwarded() {
+async fn receiver_panic_returns_503_and_retry_is_forwarded() {
     struct Panics;
     impl model::flow::Consume<Samples> for Panics {
         fn consume(&self, _: model::Batch) {
-            panic!("on purpose");
+            panic!("intentional panic");
         }
 
         fn queues(&self, (): (), _: &mut dyn FnMut(&dyn model::flow::QueueControl)) {}
@@ -348,7 +344,7 @@ async fn a_push_that_makes_a_receiver_panic_gets_503_and_its_retry_is_forwarded(
 }
 
 #[tokio::test]
-async fn a_request_with_rejected_samples_gets_400_and_its_valid_samples_are_forwarded() {
+async fn partial_write_returns_400_and_forwards_valid_samples() {
     let bad = |change: &dyn Fn(&mut TimeSeries)| {
         let mut message = message(3);
         change(&mut message.timeseries[0]);
@@ -358,8 +354,12 @@ async fn a_request_with_rejected_samples_gets_400_and_its_valid_samples_are_forw
     for (message, forwarded, reason) in [
         (bad(&|series| series.samples[0].timestamp += 3_600_000), 2, "too far in the future (metric \"up\")"),
         (bad(&|series| series.histograms.push(malformed.clone())), 3, "got 99"),
-        (bad(&|series| drop(series.labels.remove(0))), 2, "no metric name"),
-        (bad(&|series| series.samples.push(Sample { value: 9.0, ..series.samples[0] })), 3, "several values"),
+        (bad(&|series| drop(series.labels.remove(0))), 2, "missing metric name"),
+        (
+            bad(&|series| series.samples.push(Sample { value: 9.0, ..series.samples[0] })),
+            3,
+            "multiple values",
+        ),
     ] {
         let stage = Stage::new(1, "");
         let response = stage.push(&message).await;
@@ -375,7 +375,7 @@ async fn a_request_with_rejected_samples_gets_400_and_its_valid_samples_are_forw
 }
 
 #[tokio::test]
-async fn an_exemplar_in_a_later_request_than_its_sample_is_forwarded() {
+async fn exemplar_sent_after_its_sample_is_forwarded() {
     let stage = Stage::new(1, "");
     let mut message = message(1);
     assert_eq!(stage.push(&message).await.status, 204);
@@ -394,7 +394,7 @@ async fn an_exemplar_in_a_later_request_than_its_sample_is_forwarded() {
 }
 
 #[tokio::test]
-async fn an_invalid_exemplar_is_counted_and_does_not_fail_the_request() {
+async fn invalid_exemplar_is_counted_without_failing_request() {
     let stage = Stage::new(1, "");
     let mut message = message(1);
     let labels = vec![Label { name: "trace_id".into(), value: "x".repeat(200) }];

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_alloys() {
+    fn defaults_match_alloy() {
         let endpoint = decode("").unwrap().endpoint.remove(0);
         assert_eq!(endpoint.remote_timeout, Duration::from_secs(30));
         assert_eq!(endpoint.queue_config.max_samples_per_send, 2000);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clouds_ways_to_authenticate_are_taken() {
+    fn cloud_auth_blocks_are_accepted() {
         let id = "12345678-90ab-cdef-1234-567890abcdef";
         for block in [
             "round_robin_dns = true",
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_and_compressions_have_their_names() {
+    fn message_and_compression_names_are_parsed() {
         let dialect = |source| decode(source).unwrap().endpoint[0].dialect().unwrap();
         let v2 = Encoding { message: Message::V2, compression: Compression::Snappy };
         assert_eq!(dialect("protobuf_message = \"io.prometheus.write.v2.Request\""), v2);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_without_telling_the_password() {
+    fn invalid_arguments_are_rejected_without_leaking_password() {
         for (source, part) in [
             ("protobuf_message = \"io.prometheus.write.v3.Request\"", "unknown protobuf_message"),
             ("compression = \"gzip\"", "unknown compression"),

@@ -39,7 +39,7 @@ impl BacklogTransfer {
             let (own, data, component): (_, _, Arc<str>) = (own.clone(), Handle::current(), id.into());
             cluster.on_request(&kind, move |parcel: Bytes| {
                 let taking = data.spawn(take(own.clone(), component.clone(), parcel));
-                async move { taking.await.map_err(|_| "this node stops".to_owned())? }
+                async move { taking.await.map_err(|_| "the node is shutting down".to_owned())? }
             });
             Self { cluster, kind, places: Mutex::default() }
         })
@@ -132,8 +132,8 @@ impl Successors for OfEndpoint<'_> {
         let Remaining { cluster, kind, .. } = self.remaining;
         match cluster.request(node, kind, wrap(self.endpoint, &frame)).await {
             Ok(answer) if answer == TAKEN => Ok(()),
-            Ok(answer) if answer == LATER => Err(NotTaken::Later("it has no room at the moment".to_owned())),
-            Ok(_) => Err(NotTaken::Refused("it gave an answer that can't be read".to_owned())),
+            Ok(answer) if answer == LATER => Err(NotTaken::Later("the node has no capacity".to_owned())),
+            Ok(_) => Err(NotTaken::Refused("the node sent an invalid response".to_owned())),
             Err(error @ (RequestError::NotConnected(_) | RequestError::TimedOut | RequestError::Busy)) => {
                 Err(NotTaken::Later(error.to_string()))
             }
@@ -179,16 +179,18 @@ fn unwrap(mut parcel: Bytes) -> Option<(String, Bytes)> {
 }
 
 async fn take(transfer: Weak<BacklogTransfer>, component: Arc<str>, parcel: Bytes) -> Result<Bytes, String> {
-    let Some((endpoint, frame)) = unwrap(parcel) else { return Err("the message makes no sense".to_owned()) };
-    let transfer = transfer.upgrade().ok_or("the component is gone")?;
+    let Some((endpoint, frame)) = unwrap(parcel) else {
+        return Err("malformed backlog transfer message".to_owned());
+    };
+    let transfer = transfer.upgrade().ok_or("the component has stopped")?;
     let backlog_receiver = transfer.places.lock().get(&endpoint).cloned();
     let backlog_receiver =
-        backlog_receiver.ok_or_else(|| format!("{component} has no endpoint {endpoint:?} here"))?;
+        backlog_receiver.ok_or_else(|| format!("{component} has no endpoint {endpoint:?} on this node"))?;
     match backlog_receiver.take(frame).await {
         Ok(Taken::All) => Ok(Bytes::from_static(TAKEN)),
         Ok(Taken::Later) => Ok(Bytes::from_static(LATER)),
         Err(error) => {
-            tracing::warn!(component_id = &*component, endpoint, %error, "did not take over what a node that leaves has not sent");
+            tracing::warn!(component_id = &*component, endpoint, %error, "failed to accept the backlog of a leaving node");
             Err(error.to_string())
         }
     }
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_took_the_target_gets_its_samples_then_whoever_should_have_it_then_anybody() {
+    fn successor_prefers_new_owner_then_proposed_owner() {
         let nodes = names(&["a", "b", "c", "d"]);
         let next_owner = NextOwner { new_owner: Some("b".into()), proposed: Some("c".into()) };
         let successor_without = |failed: &[&str]| successor(&nodes, Some(&next_owner), 7, &names(failed));
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_nobodys_is_spread_and_stays_where_it_is_if_another_node_fails() {
+    fn unowned_sources_are_spread_by_consistent_hash() {
         let nodes = names(&["a", "b", "c"]);
         let all: Vec<_> =
             (0..100).map(|source| successor(&nodes, None, source, &names(&[])).unwrap()).collect();
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parcel_is_opened_as_it_was_wrapped_and_one_that_is_cut_is_none() {
+    fn message_round_trips_and_truncation_is_rejected() {
         let parcel = wrap("endpoint", b"frame");
         assert_eq!(unwrap(parcel.clone()), Some(("endpoint".to_owned(), Bytes::from_static(b"frame"))));
         assert!((0..10).all(|len| unwrap(parcel.slice(..len)).is_none()));

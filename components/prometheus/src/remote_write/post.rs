@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_are_signed_if_the_endpoint_says_so() {
+    async fn requests_are_signed_when_configured() {
         let request = sent(
             "sigv4 {\nregion = \"r\"\naccess_key = \"AKID\"\nsecret_key = \"s\"\n}\nround_robin_dns = true",
         )

@@ -29,7 +29,7 @@ impl ActiveSeries {
     /// # Errors
     /// The metric is already registered.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let help = "Series that samples come for; in Alloy the number in its write-ahead log.";
+        let help = "Number of active series; in Alloy, the number of series in the write-ahead log.";
         let gauge = IntGauge::new("prometheus_remote_write_wal_storage_active_series", help)?;
         registry.register(Box::new(gauge.clone()))?;
         Ok(Self { gauge, table: Mutex::default() })
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_count_once_and_as_long_as_their_source_has_them() {
+    fn series_are_counted_once_while_source_holds_them() {
         let active = ActiveSeries::register(&Registry::new()).unwrap();
         let layout = |from: usize| {
             let mut builder = LayoutBuilder::default();

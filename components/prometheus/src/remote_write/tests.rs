@@ -15,7 +15,7 @@ fn arguments(source: &str) -> Arguments {
 }
 
 #[test]
-fn the_disk_queue_has_a_size_of_its_own_or_that_of_its_volume() {
+fn disk_queue_size_is_explicit_or_from_volume() {
     let of = |block: &str| {
         let source = format!("endpoint {{\nurl = \"http://localhost/write\"\n{block}\n}}");
         let arguments: Arguments =
@@ -29,7 +29,7 @@ fn the_disk_queue_has_a_size_of_its_own_or_that_of_its_volume() {
 }
 
 #[test]
-fn remote_write_2_0_is_known_as_experimental() {
+fn remote_write_v2_is_experimental() {
     let unsettled = |more: &str| {
         RemoteWrite::unsettled(&arguments(&format!(
             "endpoint {{\nurl = \"http://127.0.0.1:1/write\"\n{more}\n}}"
@@ -63,7 +63,7 @@ fn endpoint(url: &str) -> String {
 }
 
 #[tokio::test]
-async fn what_waits_follows_an_endpoint_whose_url_or_name_changes() {
+async fn queue_follows_endpoint_url_or_name_change() {
     let folder = tempfile::tempdir().unwrap();
     let (wrong, right) = ("http://127.0.0.1:1/wrong", "http://127.0.0.1:1/right");
     assert_eq!(
@@ -82,7 +82,7 @@ async fn what_waits_follows_an_endpoint_whose_url_or_name_changes() {
 }
 
 #[tokio::test]
-async fn what_waits_follows_an_endpoint_that_was_changed_while_nothing_ran() {
+async fn queue_follows_endpoint_changed_while_stopped() {
     let folder = tempfile::tempdir().unwrap();
     let old = "http://127.0.0.1:1/wrong";
     // The right one has run before, and left an empty queue.
@@ -102,7 +102,7 @@ async fn what_waits_follows_an_endpoint_that_was_changed_while_nothing_ran() {
 }
 
 #[tokio::test]
-async fn what_waits_follows_a_component_that_was_renamed_while_nothing_ran() {
+async fn queue_follows_component_renamed_while_stopped() {
     let folder = tempfile::tempdir().unwrap();
     let url = "http://127.0.0.1:1/write";
     let below = |name: &str| folder.path().join(name);
@@ -116,7 +116,7 @@ async fn what_waits_follows_a_component_that_was_renamed_while_nothing_ran() {
 }
 
 #[tokio::test]
-async fn series_that_write_relabelling_makes_equal_are_sent_once() {
+async fn series_made_equal_by_write_relabeling_are_sent_once() {
     let folder = tempfile::tempdir().unwrap();
     let rule = "write_relabel_config {\naction = \"labeldrop\"\nregex = \"backend\"\n}";
     let source = format!(

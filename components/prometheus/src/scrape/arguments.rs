@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_alloys() {
+    fn defaults_match_alloy() {
         let arguments = decode("").unwrap();
         assert_eq!(arguments.scrape_interval, Duration::from_secs(60));
         assert_eq!(arguments.scrape_timeout, Duration::from_secs(10));

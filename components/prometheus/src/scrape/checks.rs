@@ -56,7 +56,7 @@ impl Arguments {
         {
             if value.is_zero() {
                 return Err(format!(
-                    "{name} must be greater than 0; leave it out for the default, {default}"
+                    "{name} must be greater than 0; omit it to use the default of {default}"
                 ));
             }
         }
@@ -64,8 +64,7 @@ impl Arguments {
             let [shown, interval] = [timeout, interval].map(syntax::format_duration);
             // The value may be the default, which a user who has not set it would not recognize.
             let is_usual = timeout == super::arguments::DEFAULT_TIMEOUT;
-            let remedy =
-                if is_usual { "; set a shorter one: also without the argument it is 10s" } else { "" };
+            let remedy = if is_usual { "; set a shorter scrape_timeout (the default is 10s)" } else { "" };
             return Err(format!(
                 "scrape_timeout ({shown}) greater than scrape_interval ({interval}){remedy}"
             ));
@@ -76,21 +75,23 @@ impl Arguments {
     fn validate_protocols(&self) -> Result<(), String> {
         if self.enable_protobuf_negotiation && self.scrape_protocols != DEFAULT_PROTOCOLS {
             return Err(
-                "enable_protobuf_negotiation and scrape_protocols can't both be set; use scrape_protocols"
+                "enable_protobuf_negotiation and scrape_protocols cannot both be set; use scrape_protocols"
                     .to_owned(),
             );
         }
         for (at, protocol) in self.scrape_protocols.iter().enumerate() {
             known(protocol, "scrape_protocols")?;
             if self.scrape_protocols[..at].contains(protocol) {
-                return Err(format!("scrape_protocols has {protocol:?} twice"));
+                return Err(format!("duplicate protocol {protocol:?} in scrape_protocols"));
             }
         }
         if self.scrape_protocols.is_empty() {
-            return Err("scrape_protocols must not be empty; leave it out for the default".to_owned());
+            return Err("scrape_protocols must not be empty; omit it to use the default".to_owned());
         }
         if self.native_histograms() && !self.protocols().contains(&"PrometheusProto") {
-            return Err("scrape_native_histograms needs \"PrometheusProto\" in scrape_protocols".to_owned());
+            return Err(
+                "scrape_native_histograms requires \"PrometheusProto\" in scrape_protocols".to_owned()
+            );
         }
         if self.scrape_fallback_protocol.is_empty() {
             Ok(())
@@ -104,15 +105,21 @@ impl Arguments {
             (self.metric_name_validation_scheme.as_str(), self.metric_name_escaping_scheme.as_str());
         if !["legacy", "utf8"].contains(&validation) {
             return Err(format!(
-                "metric_name_validation_scheme is {validation:?}; use \"legacy\" or \"utf8\""
+                "metric_name_validation_scheme must be \"legacy\" or \"utf8\", got {validation:?}"
             ));
         }
         if !escaping.is_empty() && !Escaping::ALL.iter().any(|known| known.as_str() == escaping) {
             let known = Escaping::ALL.map(Escaping::as_str).join(", ");
-            return Err(format!("metric_name_escaping_scheme is {escaping:?}; known are {known}"));
+            return Err(format!(
+                "unknown metric_name_escaping_scheme {escaping:?}; valid values are {known}"
+            ));
         }
         if escaping == Escaping::AllowUtf8.as_str() && validation != "utf8" {
-            return Err("metric_name_escaping_scheme = \"allow-utf-8\" needs metric_name_validation_scheme = \"utf8\"".to_owned());
+            return Err(
+                "metric_name_escaping_scheme = \"allow-utf-8\" requires metric_name_validation_scheme = \
+                 \"utf8\""
+                    .to_owned(),
+            );
         }
         Ok(())
     }
@@ -122,7 +129,7 @@ impl Arguments {
         let most = u64::from(cluster::MAX_RANKS);
         if !(1..=most).contains(&clustering.replication_factor) {
             return Err(format!(
-                "clustering: replication_factor is {}, but must be 1 to {most}",
+                "clustering: replication_factor must be between 1 and {most}, got {}",
                 clustering.replication_factor
             ));
         }
@@ -161,11 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_with_its_name() {
+    fn errors_name_the_invalid_argument() {
         for (source, part) in [
             (
                 "scrape_interval = \"5s\"",
-                "greater than scrape_interval (5s); set a shorter one: also without the argument it is 10s",
+                "greater than scrape_interval (5s); set a shorter scrape_timeout (the default is 10s)",
             ),
             (
                 "scrape_interval = \"5s\"\nscrape_timeout = \"10s\"",
@@ -174,25 +181,28 @@ mod tests {
             ("scrape_protocols = [\"Text\"]", "scrape_protocols: unknown scrape protocol \"Text\""),
             (
                 "scrape_protocols = [\"PrometheusText0.0.4\", \"PrometheusText0.0.4\"]",
-                "scrape_protocols has \"PrometheusText0.0.4\" twice",
+                "duplicate protocol \"PrometheusText0.0.4\" in scrape_protocols",
             ),
-            ("scrape_protocols = []", "scrape_protocols must not be empty; leave it out"),
+            ("scrape_protocols = []", "scrape_protocols must not be empty; omit it"),
             ("scrape_interval = \"0s\"", "scrape_interval must be greater than 0"),
             ("scrape_timeout = \"0s\"", "scrape_timeout must be greater than 0"),
             ("scrape_fallback_protocol = \"x\"", "scrape_fallback_protocol: unknown scrape protocol"),
             (
                 "scrape_native_histograms = true\nscrape_protocols = [\"PrometheusText0.0.4\"]",
-                "needs \"PrometheusProto\"",
+                "requires \"PrometheusProto\"",
             ),
             (
                 "enable_protobuf_negotiation = true\nscrape_protocols = [\"PrometheusProto\"]",
-                "can't both be set",
+                "cannot both be set",
             ),
             ("metric_name_validation_scheme = \"x\"", "metric_name_validation_scheme"),
-            ("metric_name_escaping_scheme = \"x\"", "known are allow-utf-8, underscores, dots, values"),
+            (
+                "metric_name_escaping_scheme = \"x\"",
+                "valid values are allow-utf-8, underscores, dots, values",
+            ),
             (
                 "metric_name_escaping_scheme = \"allow-utf-8\"",
-                "needs metric_name_validation_scheme = \"utf8\"",
+                "requires metric_name_validation_scheme = \"utf8\"",
             ),
             ("body_size_limit = \"10 apples\"", "is not a number of bytes"),
             ("clustering { }", "enabled"),
@@ -207,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn native_histograms_put_protobuf_first_unless_protocols_are_given() {
+    fn native_histograms_prefer_protobuf_by_default() {
         let proto_first = [
             "PrometheusProto",
             "OpenMetricsText1.0.0",
@@ -240,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn experimental_arguments_are_known_as_such() {
+    fn experimental_arguments_are_reported() {
         for name in ["honor_metadata", "enable_type_and_unit_labels", "start_timestamp_zero_ingestion"] {
             assert_eq!(decode(&format!("{name} = true")).unwrap().experimental().collect::<Vec<_>>(), [name]);
         }

@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_malformed_response_is_rejected() {
+    fn malformed_response_is_rejected() {
         const KEYS: [u64; 3] = [2, 3, 4];
         let good = [&[1, 0, 1, 1, b'a'][..], &[1, 0, 2, 0]].concat();
         let expected = Response { delivered: [2, 4].into(), earlier_owners: vec![("a".to_owned(), vec![4])] };

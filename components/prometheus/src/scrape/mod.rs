@@ -213,13 +213,13 @@ fn trouble(overview: &Overview) -> Option<String> {
     }
     if let Some(refused) = overview.refused {
         return Some(format!(
-            "the samples of {} of {} targets are refused: {refused}",
+            "samples of {} of {} targets are being rejected: {refused}",
             overview.refusing, overview.owned
         ));
     }
     if overview.down > 0 && overview.up == 0 {
         let error = overview.error.as_deref().unwrap_or("unknown error");
-        return Some(format!("none of {} targets can be scraped: {error}", overview.down));
+        return Some(format!("all {} targets are down: {error}", overview.down));
     }
     None
 }
@@ -229,10 +229,10 @@ fn flaws(overview: &Overview) -> Option<String> {
     let down = overview.error.as_deref().zip(overview.down_url.as_deref());
     let down = down.map(|(error, url)| {
         let error = error.strip_prefix(&format!("{url}: ")).unwrap_or(error);
-        format!("{} of {} targets are down, one of them {url}: {error}", overview.down, overview.owned)
+        format!("{} of {} targets are down, for example {url}: {error}", overview.down, overview.owned)
     });
     let warned = overview.warning.as_ref().map(|(url, why)| {
-        format!("something is wrong with {} targets that are up, one of them {url}: {why}", overview.warned)
+        format!("{} targets are up with warnings, for example {url}: {why}", overview.warned)
     });
     let dropped = overview.invalid.as_ref().map(ToString::to_string);
     let all: Vec<String> = [overview.clash.as_ref().map(ToString::to_string), dropped, down, warned]

@@ -162,10 +162,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_without_a_hold_is_scraped_only_where_nothing_is_shared() {
+    fn unleased_target_is_scraped_only_without_clustering() {
         let share = Share::new(None);
         assert!(share.begin(1, 1));
         share.set_assigned(true);
-        assert!(!share.begin(1, 2), "its lease was lost, or has not come yet");
+        assert!(!share.begin(1, 2), "a target without a lease must not be scraped");
     }
 }

@@ -178,13 +178,13 @@ impl Replica {
     pub(super) fn log_news(&mut self, component_id: &str) {
         for news in self.engine.news(&mut self.journal) {
             match news {
-                News::Back { .. } => tracing::info!(component_id, "{news}"),
-                _ => tracing::warn!(component_id, "{news}"),
+                News::Back { .. } => tracing::info!(component_id, detail = %news, "targets recovered"),
+                _ => tracing::warn!(component_id, detail = %news, "detected a problem with targets"),
             }
         }
     }
 
-    /// Removes the replica's targets from the target board.
+    /// Removes the replica's targets from the target registry.
     pub(super) fn leave_board(&mut self) {
         self.place = None;
     }
@@ -212,7 +212,7 @@ impl Replica {
             } else if heard.elapsed() > FAREWELL {
                 tracing::warn!(
                     domain = self.domain,
-                    "not all targets of what was removed could be handed over in time; their series end"
+                    "timed out handing over the targets of a removed replica; marking their series stale"
                 );
                 return;
             }
@@ -246,7 +246,7 @@ impl Replica {
     }
 }
 
-/// Exposes the replica's targets to the target board.
+/// Exposes the replica's targets to the target registry.
 struct Known {
     domain: String,
     engine: Arc<Engine>,

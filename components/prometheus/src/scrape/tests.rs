@@ -65,11 +65,13 @@ async fn until(mut condition: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), waiting).await.expect("within a minute");
+    tokio::time::timeout(Duration::from_secs(60), waiting)
+        .await
+        .expect("timed out waiting for the condition");
 }
 
 #[tokio::test]
-async fn outside_a_cluster_everything_is_scraped_though_clustering_is_asked_for() {
+async fn clustering_without_cluster_scrapes_all_targets() {
     let to = MetricsReceiver::new("to");
     let collected = Collected::default();
     to.fill(collected.clone());
@@ -90,12 +92,12 @@ async fn outside_a_cluster_everything_is_scraped_though_clustering_is_asked_for(
         .flat_map(|batch| batch.layout.iter().map(|series| series.to_labels()).collect::<Vec<_>>())
         .next()
         .unwrap();
-    assert_eq!(labels.get("job"), Some("prometheus.scrape.x"), "the component's ID names the job");
+    assert_eq!(labels.get("job"), Some("prometheus.scrape.x"), "the job defaults to the component ID");
     scrape.end(Stop::Removed).await;
 }
 
 #[tokio::test]
-async fn a_removed_target_gets_its_markers_and_a_dead_one_shows_in_the_health() {
+async fn removed_target_goes_stale_and_down_target_sets_health() {
     let to = MetricsReceiver::new("to");
     let collected = Collected::default();
     to.fill(collected.clone());
@@ -114,7 +116,7 @@ async fn a_removed_target_gets_its_markers_and_a_dead_one_shows_in_the_health() 
     })
     .await;
     assert!(
-        setup.health().get().message.contains("none of 1 targets can be scraped"),
+        setup.health().get().message.contains("all 1 targets are down"),
         "{}",
         setup.health().get().message
     );
@@ -122,7 +124,7 @@ async fn a_removed_target_gets_its_markers_and_a_dead_one_shows_in_the_health() 
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_single_targets_shows_while_the_others_are_scraped() {
+async fn target_problems_appear_in_health_while_scraping() {
     let to = MetricsReceiver::new("to");
     let collected = Collected::default();
     to.fill(collected.clone());
@@ -135,7 +137,7 @@ async fn what_is_wrong_with_single_targets_shows_while_the_others_are_scraped() 
         Scrape::build(Arguments { targets: all, ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
     until(|| {
         scrape.report(&setup);
-        setup.health().get().message.contains("the target exposes it more than once")
+        setup.health().get().message.contains("exposed more than once by the target")
     })
     .await;
     let health = setup.health().get();
@@ -152,7 +154,7 @@ async fn what_is_wrong_with_single_targets_shows_while_the_others_are_scraped() 
 }
 
 #[tokio::test]
-async fn what_is_experimental_is_known_as_such_and_works() {
+async fn experimental_arguments_are_reported_and_applied() {
     let to = MetricsReceiver::new("to");
     let collected = Collected::default();
     to.fill(collected.clone());
@@ -272,7 +274,7 @@ fn follow(
 }
 
 #[tokio::test]
-async fn nodes_whose_targets_differ_in_a_label_scrape_a_target_once_and_end_what_the_other_began() {
+async fn node_specific_labels_keep_one_owner_and_end_old_series() {
     let network = Network::new();
     let address = target("m 1\n").await;
     let (a, by_a, _a) = node(&network, "a", 1, &[], &address).await;
@@ -300,14 +302,17 @@ async fn nodes_whose_targets_differ_in_a_label_scrape_a_target_once_and_end_what
     until(|| scraped(rest, left.1, true).len() == 6).await;
     let last = scraped(left.0, left.1, false).iter().map(|(_, at)| *at).max().unwrap();
     let ended = scraped(rest, left.1, true);
-    assert!(ended.iter().all(|(_, at)| *at > last), "m and five of the report end after their last samples");
+    assert!(
+        ended.iter().all(|(_, at)| *at > last),
+        "`m` and five report series go stale after their last samples"
+    );
     // Markers from scrapes that failed in the meantime are earlier.
     assert!(
         scraped(left.0, left.1, true).iter().all(|(_, at)| *at <= last),
-        "who gives it away ends nothing"
+        "the previous owner sends no stale markers"
     );
     let first = scraped(rest, stayer, false).iter().map(|(_, at)| *at).filter(|at| *at > last).min();
-    assert_eq!(first, Some(ended[0].1), "by the scrape that goes on");
+    assert_eq!(first, Some(ended[0].1), "the new owner's first scrape sends the markers");
 }
 
 /// The values of a label that the samples of a metric have.
@@ -321,7 +326,7 @@ fn values_of(collected: &Collected, metric: &str, label: &str) -> std::collectio
 }
 
 #[tokio::test]
-async fn with_a_replication_factor_each_node_scrapes_a_set_of_its_own_and_one_alone_scrapes_the_first() {
+async fn each_replica_is_scraped_by_a_different_node() {
     const TWICE: &str = "clustering {\n\tenabled = true\n\treplication_factor = 2\n}";
     let network = Network::new();
     let address = target("m 1\n").await;
@@ -330,7 +335,7 @@ async fn with_a_replication_factor_each_node_scrapes_a_set_of_its_own_and_one_al
     assert_eq!(
         values_of(&by_a, "m", "__replica__"),
         ["r0".to_owned()].into(),
-        "there is nobody for the second set"
+        "a single node scrapes only the first replica"
     );
     let (b, by_b, _b) = node_with(&network, "b", 2, &["10.0.0.1:1"], &address, TWICE).await;
     until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
@@ -341,11 +346,11 @@ async fn with_a_replication_factor_each_node_scrapes_a_set_of_its_own_and_one_al
         let node = node.clone();
         async move { node.owners().await.into_iter().filter(|owner| owner.since_ms.is_some()).count() }
     };
-    assert_eq!((held(&a).await, held(&b).await), (1, 1), "one set each");
+    assert_eq!((held(&a).await, held(&b).await), (1, 1), "each node holds one replica");
 }
 
 #[tokio::test]
-async fn replicas_come_and_go_with_the_arguments() {
+async fn replica_count_follows_arguments() {
     let clustering = |factor: u64, label: &str| {
         format!(
             "clustering {{\n\tenabled = true\n\treplication_factor = {factor}\n\treplica_label = \"{label}\"\n}}"

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_profiles_are_those_of_alloy() {
+    fn default_profile_types_match_alloy() {
         let usual = [
             "memory /debug/pprof/allocs false",
             "block /debug/pprof/block false",
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_must_leave_time_to_measure() {
+    fn scrape_interval_must_exceed_profiling_duration() {
         assert_eq!(decode("scrape_interval = \"1m\"").unwrap().measured_seconds(), 59);
         assert_eq!(decode("delta_profiling_duration = \"5s\"").unwrap().measured_seconds(), 5);
         assert!(decode("scrape_interval = \"1s\"").unwrap_err().contains("at least 2 seconds"));

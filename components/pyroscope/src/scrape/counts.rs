@@ -69,7 +69,7 @@ impl Counts {
         } else {
             body.clone()
         };
-        let none = |error: &dyn Display| format!("the answer is no profile: {error}");
+        let none = |error: &dyn Display| format!("the response is not a valid profile: {error}");
         let mut profile = Pprof::decode(plain).map_err(|error| none(&error))?;
         let stacks = self.stacks(&mut profile).map_err(|error| none(&error))?;
         let last = self.last.replace(profile.time_nanos);
@@ -214,7 +214,7 @@ impl Names {
     }
 }
 
-/// Calls `see` for each number of a repeated field, in packed or unpacked encoding.
+/// Calls `visit` for each number of a repeated field, in packed or unpacked encoding.
 fn each(value: Value<'_>, mut see: impl FnMut(u64)) -> Result<(), Malformed> {
     if let Value::Varint(number) = value {
         see(number);
@@ -283,7 +283,7 @@ pub(super) fn check(body: &Bytes) -> Result<(), String> {
         return Ok(());
     }
     let text = String::from_utf8_lossy(&body[..body.len().min(100)]);
-    Err(format!("the answer is no profile, but {text:?}"))
+    Err(format!("the response is not a profile; it starts with {text:?}"))
 }
 
 #[cfg(test)]
@@ -311,13 +311,17 @@ mod tests {
     }
 
     #[test]
-    fn what_was_added_is_left_and_what_is_in_use_stays() {
+    fn cumulative_values_become_deltas_and_in_use_values_are_kept() {
         let of_memory = STANDARD[0].counts;
         let mut counts = Counts::default();
         let first = profile(0, &[("idle", [5, 50, 0, 0]), ("busy", [1, 10, 1, 10]), ("new", [3, 3, 0, 0])]);
         assert_eq!(counts.added(&first, of_memory), Ok(None));
         let mut next = Counts::from_bytes(&counts.to_bytes());
-        assert_eq!(next.to_bytes().len(), counts.to_bytes().len(), "the next owner goes on from there");
+        assert_eq!(
+            next.to_bytes().len(),
+            counts.to_bytes().len(),
+            "the next owner must restore the same state"
+        );
         // The stacks are in a different order, and one appears twice.
         let second = profile(
             10,
@@ -334,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_no_profiles() {
+    fn error_pages_are_rejected() {
         for page in ["<html>", "{\"error\": \"no\"}", "404 page not found", ""] {
             assert!(check(&Bytes::from(page)).unwrap_err().contains(&format!("{page:?}")));
         }
@@ -343,7 +347,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = Counts::from_bytes(&bytes);
             let mut counts = Counts::default();
             let _ = counts.added(&bytes.clone().into(), STANDARD[0].counts);

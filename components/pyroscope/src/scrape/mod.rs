@@ -251,7 +251,7 @@ impl Scrape {
         };
         handover.extend(running.iter().map(|running| running.pull.timeout).max().unwrap_or_default());
         tokio::spawn(async move {
-            let left = join_all(running.into_iter().map(Running::leave)).await;
+            let left = join_all(running.into_iter().map(Running::finish_for_handover)).await;
             handover.with_state(to_state(left.into_iter().flatten()).into());
         });
     }
@@ -271,10 +271,10 @@ impl Scrape {
             .min()
             .map(|(url, error)| format!("{url}: {}", error.trim_start_matches(&format!("{url}: "))));
         let pulled = first.map(|first| {
-            format!("{} of {} profiles can't be had, one of them {first}", down.len(), tried.len())
+            format!("{} of {} profiles cannot be scraped, for example {first}", down.len(), tried.len())
         });
         let invalid = self.invalid.first().map(|first| {
-            format!("{} of {} targets are none: {first}", self.invalid.len(), self.arguments.targets.len())
+            format!("{} of {} targets are invalid: {first}", self.invalid.len(), self.arguments.targets.len())
         });
         let wrong: Vec<String> = invalid.into_iter().chain(pulled).collect();
         let wrong = wrong.join("; ");

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_has_a_url_for_each_kind_of_profile() {
+    fn target_has_one_url_per_profile_type() {
         let target = [("__address__", "app"), ("__meta_docker_container_name", "web"), ("zone", "a")];
         let pulls = pulled(&target, "").unwrap();
         let urls: Vec<String> = pulls.iter().map(|pull| pull.url.to_string()).collect();
@@ -193,11 +193,15 @@ mod tests {
             .iter()
             .filter(|(name, _)| !["__address__", "__meta_docker_container_name"].contains(name));
         assert_eq!(sent.collect::<Labels>().to_string(), expected);
-        assert_eq!(pulls[0].labels.get("__meta_docker_container_name"), Some("web"), "rules may ask for it");
+        assert_eq!(
+            pulls[0].labels.get("__meta_docker_container_name"),
+            Some("web"),
+            "the label must be available to relabeling rules"
+        );
     }
 
     #[test]
-    fn only_profiles_that_measure_get_seconds() {
+    fn only_delta_profiles_get_seconds_parameter() {
         let pulls = pulled(
             &[("__address__", "[::1]:6060"), ("__param_debug", "0"), ("__profile_path_prefix__", "/app/")],
             "params = { gc = [\"1\"] }\njob_name = \"go\"",
@@ -209,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_takes_differences_is_left_to_it() {
+    fn deltas_computed_by_target_are_not_recomputed() {
         let config = "profiling_config {\nprofile.memory {\ndelta = true\n}\nprofile.godeltaprof_mutex {\nenabled = true\n}\n}";
         let pulls = pulled(&[("__address__", "a")], config).unwrap();
         let [memory, mutex] = [&pulls[0], &pulls[5]];
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_target_is_named() {
+    fn invalid_target_error_names_the_cause() {
         assert!(pulled(&[], "").unwrap_err().contains("__address__"));
         assert!(pulled(&[("__address__", "http://a")], "").unwrap_err().contains("http://a"));
     }

@@ -22,7 +22,7 @@ use crate::now;
 
 /// The maximum size of a response body. Profiles of large programs have a few megabytes.
 const MAX_BYTES: usize = 64 << 20;
-/// So much of an answer explains its status.
+/// The number of response bytes that an error message quotes.
 const EXCERPT: usize = 200;
 
 /// The state that all scrape loops of a component share.
@@ -83,7 +83,7 @@ impl Running {
                     _ = left.changed() => break,
                 }
                 if lease.begin_shared(slot) {
-                    puller.pull().await;
+                    puller.scrape().await;
                 }
                 slot = slots.following(slot, clock.now().wall_ms);
             }
@@ -104,7 +104,7 @@ impl Running {
 
     /// Like [`Self::finish`], but for cumulative profiles it waits for the running pull and returns the
     /// counts that the next owner continues from.
-    pub async fn leave(self) -> Option<(u64, Vec<u8>)> {
+    pub async fn finish_for_handover(self) -> Option<(u64, Vec<u8>)> {
         let (id, counts, is_counted) = (self.pull.id, self.counts(), !self.pull.kind.counts.is_empty());
         let task = self.finish().filter(|_| is_counted)?;
         task.await.ok()?;
@@ -121,10 +121,10 @@ struct Puller {
 }
 
 impl Puller {
-    async fn pull(&self) {
+    async fn scrape(&self) {
         let (began, start) = (now(), Instant::now());
         let pulled = timeout(self.pull.timeout, self.fetch()).await;
-        let pulled = pulled.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.pull.timeout)));
+        let pulled = pulled.unwrap_or_else(|_| Err(format!("no response within {:?}", self.pull.timeout)));
         let sent = match pulled {
             Ok(body) => self.send(began, body).await,
             Err(error) => Err(error),

@@ -41,7 +41,7 @@ async fn until(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize)
 }
 
 #[tokio::test]
-async fn profiles_are_pulled_and_faults_are_shown() {
+async fn profiles_are_scraped_and_failures_are_reported() {
     let program = Server::start(|request| match request.uri().path() {
         "/good" => answer(200, Bytes::from_static(b"\x1f\x8bprofile")),
         _ => answer(404, Bytes::from_static(b"404 page not found")),
@@ -69,11 +69,11 @@ async fn profiles_are_pulled_and_faults_are_shown() {
         (profiles[0].labels.get("__name__"), profiles[0].labels.get("app")),
         (Some("good"), Some("web"))
     );
-    assert!(profiles[1].time >= profiles[0].time + 900, "a second later");
+    assert!(profiles[1].time >= profiles[0].time + 900, "the second scrape must be one interval later");
     scrape.report(&setup);
     let health = setup.health().get().message;
     assert!(health.contains("1 of 2 profiles") && health.contains("/bad: status 404"), "{health}");
-    assert!(health.contains("1 of 2 targets are none: no address"), "{health}");
+    assert!(health.contains("1 of 2 targets are invalid: no address"), "{health}");
     let info = scrape.info();
     assert_eq!(info.target.iter().map(|target| target.health.as_str()).collect::<Vec<_>>(), ["down", "up"]);
 }
@@ -106,7 +106,7 @@ async fn under_backpressure_a_profile_is_dropped_and_counted() {
 }
 
 #[test]
-fn what_was_counted_goes_to_the_next_owner() {
+fn delta_state_round_trips_within_size_limit() {
     let counts = |last: i64| {
         let mut bytes = vec![1];
         bytes.put_i64_le(last);
@@ -187,7 +187,7 @@ fn allocated(profiles: &[Profile]) -> i64 {
 }
 
 #[tokio::test]
-async fn what_a_program_counts_is_whole_though_its_node_leaves() {
+async fn deltas_are_complete_after_owner_leaves_cluster() {
     moves(async |leaves| {
         let _report = leaves.cluster.leave(Duration::from_secs(10)).await;
     })
@@ -195,7 +195,7 @@ async fn what_a_program_counts_is_whole_though_its_node_leaves() {
 }
 
 #[tokio::test]
-async fn what_a_program_counts_is_whole_though_the_component_is_removed_from_its_node() {
+async fn deltas_are_complete_after_component_is_removed_from_owner() {
     moves(async |leaves| {
         leaves.remove.notify_one();
         (&mut leaves.running).await.unwrap();
@@ -215,16 +215,17 @@ async fn moves(give_up: impl AsyncFnOnce(&mut Node)) {
     .await;
     let network = Network::new();
     let a = Node::start(&network, 1, &[], &program);
-    testkit::until("the first node has the target", || a.collected.len() > 1).await;
+    testkit::until("the first node owns the target", || a.collected.len() > 1).await;
     let b = Node::start(&network, 2, &["10.0.0.1:1"], &program);
-    testkit::until("both are there", || a.cluster.peers().len() == 2 && b.cluster.peers().len() == 2).await;
+    testkit::until("both nodes have joined", || a.cluster.peers().len() == 2 && b.cluster.peers().len() == 2)
+        .await;
     let has_it = async |node: &Node| node.cluster.owners().await.iter().any(|owner| owner.since_ms.is_some());
     let (mut leaves, stays) = if has_it(&b).await { (b, a) } else { (a, b) };
     let before = stays.collected.len();
     // The next owner can report these allocations only if it receives the previous owner's state.
     asked.fetch_add(1000, std::sync::atomic::Ordering::SeqCst);
     give_up(&mut leaves).await;
-    testkit::until("the other one goes on", || stays.collected.len() > before + 1).await;
+    testkit::until("the remaining node scrapes the target", || stays.collected.len() > before + 1).await;
     stays.running.abort();
     leaves.running.abort();
     let profiles = [stays.collected.take(), leaves.collected.take()].concat();

@@ -20,7 +20,7 @@ const PUSH: &str = "/push.v1.PusherService/Push";
 pub(super) const VERSION: &str = "connect-protocol-version";
 
 /// The hint about `url` in the error for a path that is not found.
-const URL: &str = "which is the server's address without the path of its API";
+const URL: &str = "which must be the server's address without the API path";
 
 /// The state that all requests of an endpoint share.
 pub(super) struct Pyroscope {
@@ -107,7 +107,7 @@ impl Protocol for Pyroscope {
             Ok(Err(error)) => return Response::missing(error),
             Err(_) => {
                 return Response::missing(format!(
-                    "no answer within {} s",
+                    "no response within {} s",
                     self.remote_timeout.as_secs_f64()
                 ));
             }

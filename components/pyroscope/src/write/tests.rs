@@ -36,7 +36,7 @@ fn profile(labels: &[(&str, &str)], upload: Option<Upload>) -> Profile {
 }
 
 #[tokio::test]
-async fn profiles_arrive_as_they_were_sent() {
+async fn profiles_arrive_with_labels_and_upload_parameters() {
     let profiles = CollectedProfiles::default();
     let to = ProfilesReceiver::new("to");
     to.fill(profiles.clone());
@@ -64,7 +64,7 @@ async fn profiles_arrive_as_they_were_sent() {
 }
 
 #[tokio::test]
-async fn what_may_succeed_is_sent_again_and_what_can_not_is_dropped() {
+async fn retryable_failures_are_retried_and_rejections_are_dropped() {
     let answers = AtomicUsize::new(0);
     let server = Server::start(move |_| match answers.fetch_add(1, Ordering::SeqCst) {
         0 => answer(503, "{\"code\":\"unavailable\"}"),
@@ -94,7 +94,7 @@ async fn what_may_succeed_is_sent_again_and_what_can_not_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_profile_at_which_the_server_fails_holds_up_no_others() {
+async fn failing_profile_does_not_block_other_profiles() {
     let server = Server::start(|request| {
         let is_bad = request.body().windows(3).any(|bytes| bytes == b"bad");
         answer(if is_bad { 500 } else { 200 }, "")
@@ -114,8 +114,8 @@ async fn a_profile_at_which_the_server_fails_holds_up_no_others() {
             receiver.consume(profile(&[("__name__", good), ("round", &round.to_string())], None));
         }
     }
-    testkit::until("the good ones arrive", || count("sent") == 60).await;
+    testkit::until("the valid profiles arrive", || count("sent") == 60).await;
     let left = component.shutdown(Duration::ZERO).await;
     assert_eq!((left[0].1.lost, count("dropped")), (0, 0));
-    assert!(left[0].1.on_disk >= 20, "the failing profiles are kept");
+    assert!(left[0].1.on_disk >= 20, "the failing profiles must stay queued");
 }

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn profiles_come_back_from_disk_as_they_were() {
+    fn profiles_round_trip_through_disk() {
         let folder = tempfile::tempdir().unwrap();
         let upload = Upload { query: "from=1&until=2".into(), content_type: "binary/octet-stream".into() };
         let waiting = [None, Some(upload)].map(|upload| Waiting::from(profile(upload)));
@@ -174,7 +174,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_panic(content in proptest::collection::vec(any::<u8>(), 0..100)) {
+        fn arbitrary_bytes_never_panic(content in proptest::collection::vec(any::<u8>(), 0..100)) {
             let _ = split(&content);
             let _ = split(&[&[RECORD], &*content].concat());
         }

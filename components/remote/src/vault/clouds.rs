@@ -123,7 +123,7 @@ impl Clouds {
 
     async fn of_machine(&self, request: Builder) -> Result<String, String> {
         let asked = self.text(request, String::new(), &CloudAuthConfig::default()).await;
-        asked.map_err(|error| format!("the machine's metadata: {error}"))
+        asked.map_err(|error| format!("failed to query the instance metadata: {error}"))
     }
 
     /// Returns the instance's nonce. It is stored on disk, because Vault requires the nonce of the first
@@ -138,7 +138,7 @@ impl Clouds {
             tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).await?;
             tokio::fs::write(&file, &nonce).await
         };
-        written.await.map_err(|error| format!("{} can't be written: {error}", file.display()))?;
+        written.await.map_err(|error| format!("failed to write {}: {error}", file.display()))?;
         Ok(nonce)
     }
 }
@@ -152,9 +152,9 @@ impl AuthAws {
         match (&*self.kind, &*self.ec2_signature_type) {
             ("ec2" | "iam", "pkcs7" | "identity") => Ok(()),
             ("ec2" | "iam", other) => {
-                Err(format!("unrecognized ec2_signature_type {other:?}; write pkcs7 or identity"))
+                Err(format!("unrecognized ec2_signature_type {other:?}; use pkcs7 or identity"))
             }
-            (other, _) => Err(format!("unrecognized type {other:?}; write iam or ec2")),
+            (other, _) => Err(format!("unrecognized type {other:?}; use iam or ec2")),
         }
     }
 
@@ -246,7 +246,7 @@ impl AuthAzure {
         let machine = &machine["compute"];
         Ok(json!({
             "role": self.role,
-            "jwt": token["access_token"].as_str().ok_or("the machine's metadata gives no token")?,
+            "jwt": token["access_token"].as_str().ok_or("the instance metadata response contains no access token")?,
             "vm_name": machine["name"],
             "vmss_name": machine["vmScaleSetName"],
             "subscription_id": machine["subscriptionId"],
@@ -262,7 +262,7 @@ impl AuthGcp {
                 Err("iam_service_account must be provided when type is iam".to_owned())
             }
             "gce" | "iam" => Ok(()),
-            other => Err(format!("unrecognized type {other:?}; write gce or iam")),
+            other => Err(format!("unrecognized type {other:?}; use gce or iam")),
         }
     }
 
@@ -296,7 +296,7 @@ impl AuthGcp {
         let answer =
             clouds.text(request, json!({ "payload": claim.to_string() }).to_string(), &google).await?;
         let signed = json_of(&answer)["signedJwt"].as_str().map(str::to_owned);
-        signed.ok_or_else(|| format!("Google has signed nothing for {account}"))
+        signed.ok_or_else(|| format!("Google returned no signed JWT for {account}"))
     }
 }
 
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_instance_of_aws_shows_its_papers_and_always_the_same_nonce() {
+    async fn aws_ec2_proof_has_identity_and_stable_nonce() {
         let folder = tempfile::tempdir().unwrap();
         let (_server, clouds) = clouds(folder.path()).await;
         let auth = |kind: &str, signature: &str| AuthAws {
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_role_of_aws_shows_a_signed_request_and_not_its_key() {
+    async fn aws_iam_proof_is_signed_request_without_secret_key() {
         let environment = Environment::of([
             ("AWS_ACCESS_KEY_ID", "id"),
             ("AWS_SECRET_ACCESS_KEY", "hunter2"),
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn machines_of_azure_and_google_show_their_tokens() {
+    async fn azure_and_gcp_proofs_contain_tokens() {
         let folder = tempfile::tempdir().unwrap();
         let (_server, clouds) = clouds(folder.path()).await;
         let (role, mount_path) = ("r".to_owned(), String::new());

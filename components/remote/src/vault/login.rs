@@ -157,7 +157,7 @@ impl AuthBlock {
         };
         let answer = vault.ask(Method::POST, &path, Some(body), None).await?;
         let token = answer["auth"]["client_token"].as_str().map(Secret::new);
-        Ok((token.ok_or_else(|| format!("{path} gives no token"))?, answer))
+        Ok((token.ok_or_else(|| format!("the response from {path} contains no token"))?, answer))
     }
 }
 
@@ -168,6 +168,6 @@ impl AuthAppRole {
         }
         let answer = vault.ask(Method::POST, "sys/wrapping/unwrap", None, Some(&self.secret)).await?;
         let secret = answer["data"]["secret_id"].as_str().map(Secret::new);
-        secret.ok_or_else(|| "the wrapping token holds no secret_id".to_owned())
+        secret.ok_or_else(|| "the wrapping token contains no secret_id".to_owned())
     }
 }

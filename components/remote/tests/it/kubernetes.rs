@@ -19,11 +19,11 @@ fn value(running: &Running, name: &str) -> Option<OptionalSecret> {
 }
 
 #[tokio::test]
-async fn a_secret_comes_when_it_is_there_and_follows_its_changes() {
+async fn secret_is_exported_once_it_exists_and_follows_changes() {
     let server = ApiServer::start().await;
     let mut running = start(&server, "secret", "");
     running.until("unhealthy", "secret a/x: the API server answers 404 Not Found").await;
-    assert!(running.is_quiet(), "nothing is exported before there is something");
+    assert!(running.is_quiet(), "nothing is exported before the secret exists");
     let secret = |data: serde_json::Value| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "x", "namespace": "a"}, "data": data});
     // "hunter2", and bytes that are not valid UTF-8.
     server.apply(secret(json!({"password": "aHVudGVyMg==", "binary": "/w==", "empty": null})));
@@ -42,7 +42,7 @@ async fn a_secret_comes_when_it_is_there_and_follows_its_changes() {
 }
 
 #[tokio::test]
-async fn a_config_map_holds_plain_texts_and_rights_are_named() {
+async fn config_map_is_plain_text_and_403_names_required_role() {
     let server = ApiServer::start().await;
     server.apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x", "namespace": "a"}, "data": {"url": "http://y"}}));
     let mut running = start(&server, "configmap", "");

@@ -45,7 +45,7 @@ fn start(server: &Server, path: &str) -> Running {
 }
 
 #[tokio::test]
-async fn a_login_that_can_not_be_renewed_is_made_anew_and_the_secret_follows() {
+async fn failed_renewal_triggers_new_login_and_reread() {
     let server = server().await;
     let mut running = start(&server, "kv/app/db");
     running.next().await;
@@ -64,7 +64,7 @@ async fn a_login_that_can_not_be_renewed_is_made_anew_and_the_secret_follows() {
 }
 
 #[tokio::test]
-async fn names_may_have_any_character() {
+async fn names_may_contain_any_character() {
     let server = server().await;
     let body = format!(
         "server = {:?}\npath = \"kv/app/the # 1\"\n\
@@ -77,7 +77,7 @@ async fn names_may_have_any_character() {
 }
 
 #[test]
-fn exactly_one_way_to_log_in_is_wanted() {
+fn exactly_one_auth_block_is_required() {
     let start = |body: &str| {
         let body = format!("server = \"http://h\"\npath = \"a/b\"\n{body}");
         Running::start(remote_components::COMPONENTS, "remote.vault", &body).err().unwrap()

@@ -214,12 +214,12 @@ fn why_not_ready(api: &Api) -> Option<String> {
         }
         (Phase::READY, None) => {
             let (id, health) = api.controller.awaited()?;
-            Some(format!("{id} does not run yet: {}", health.message))
+            Some(format!("{id} is not running yet: {}", health.message))
         }
         // Once ready, a dependency added by a reload affects only health. All nodes get the same file, and
         // push clients need some of them to stay ready.
         (Phase::SEEN, None) => None,
-        (Phase::LEAVING, _) => Some("it is leaving".to_owned()),
+        (Phase::LEAVING, _) => Some("it is shutting down".to_owned()),
         _ => Some("the configuration is not loaded yet".to_owned()),
     }
 }
@@ -238,7 +238,7 @@ async fn healthy(State(api): State<Api>) -> Response {
 /// configuration keeps running. Cross-origin browser requests are rejected.
 async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
     if is_from_elsewhere(&headers, &uri) {
-        return (StatusCode::FORBIDDEN, "another site's page may not reload the configuration\n")
+        return (StatusCode::FORBIDDEN, "cross-origin requests cannot reload the configuration\n")
             .into_response();
     }
     let answer = on_data(&api.data, async move { api.reloads.reload("/-/reload").await }).await;
@@ -277,7 +277,7 @@ fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
 async fn unknown() -> Response {
     (
         StatusCode::NOT_FOUND,
-        "Nothing is here. Try /metrics, /-/ready, /-/healthy, /api/v0/web/components, /api/v1/targets.\n",
+        "Not found. Try /metrics, /-/ready, /-/healthy, /api/v0/web/components or /api/v1/targets.\n",
     )
         .into_response()
 }
@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_own_pages_and_programs_may_act() {
+    fn cross_origin_browser_requests_are_detected() {
         for (name, value, is_refused) in [
             ("user-agent", "curl", false),
             ("sec-fetch-site", "same-origin", false),

@@ -47,7 +47,7 @@ impl Reloads {
                     asked_by,
                     config,
                     error = error.to_string(),
-                    "configuration can't be loaded; the old one runs on"
+                    "failed to load the configuration; keeping the previous one"
                 );
             }
         }

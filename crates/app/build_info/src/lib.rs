@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_that_was_not_filled_in_names_no_commit() {
+    fn unexpanded_placeholder_yields_no_commit() {
         let commit = "096c73c0000000000000000000000000000000ab";
         assert_eq!(
             words(&format!("{commit} 2026-12-19\n")),
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn without_git_the_archive_tells_and_without_that_nothing_does() {
+    fn falls_back_to_the_archive_file_without_git() {
         let root = std::env::temp_dir().join(format!("commit-{}", std::process::id()));
         std::fs::create_dir_all(root.join("crates/app/build_info")).unwrap();
         assert_eq!((cloned(&root), archived(&root)), (None, None));

@@ -299,7 +299,7 @@ fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
 /// Renders a component without its default arguments. Invalid arguments are reported and still written.
 pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> Option<String> {
     let Some(registration) = report.catalog.registration(name) else {
-        report.error(format!("component {name} is not there yet"));
+        report.error(format!("component {name} is not implemented yet"));
         return None;
     };
     let schema = Some((registration.arguments)());

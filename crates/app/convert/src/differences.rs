@@ -58,10 +58,9 @@ fn unset_labels(job: &Section) -> Found {
         // One remedy covers all later rules too.
         for (label, value) in unset.extract_if(.., |(label, _)| reads(&rule, label)) {
             let difference = format!(
-                "this rule reads {label}, which Prometheus sets before the rules and prometheus.scrape after \
-                 them, so it finds nothing: begin relabel_configs with \
-                 {{source_labels: [{label}], regex: \"\", target_label: {label}, replacement: {value}}} and \
-                 convert again"
+                "this rule reads {label}, which Prometheus sets before the rules and prometheus.scrape \
+                 after them, so the label is empty: start relabel_configs with {{source_labels: [{label}], \
+                 regex: \"\", target_label: {label}, replacement: {value}}} and convert again"
             );
             found.push((line, difference));
         }
@@ -126,8 +125,8 @@ fn params(job: &Section) -> Found {
     let both = labels.filter(|(label, _)| label.strip_prefix(PARAM).is_some_and(|name| params.has(name)));
     let difference = |label| {
         format!(
-            "the label {label} goes before the job's params, where older versions of Prometheus took the \
-             job's value: remove the one that is not meant"
+            "the label {label} overrides the job's params, whereas older Prometheus versions used the \
+             job's value: remove the unintended one"
         )
     };
     both.map(|(label, node)| (node.line, difference(label))).collect()
@@ -157,19 +156,20 @@ fn own_series(job: &Section) -> Found {
             some => some.join(", "),
         };
         let (does, remedy) = effect(rule.config());
-        found.push((line, format!("this rule also {does} {hit}, which Prometheus spares: {remedy}")));
+        found.push((line, format!("this rule also {does} {hit}, which Prometheus exempts: {remedy}")));
     }
     found
 }
 
 /// Describes a rule's effect on a matching series, and how to avoid it.
 fn effect(config: &Config) -> (&'static str, &'static str) {
-    const NARROW: &str = "narrow it by __name__ to the metrics that it is meant for";
+    const NARROW: &str = "restrict it by __name__ to the intended metrics";
     match config.action {
         Action::Keep if config.source_labels == [METRIC_NAME] => ("drops", "add |up|scrape_.* to its regex"),
-        Action::Keep | Action::KeepEqual => {
-            ("can drop", "unless the targets have what it asks for, keep these by __name__ in the same rule")
-        }
+        Action::Keep | Action::KeepEqual => (
+            "can drop",
+            "unless the target labels match the rule, keep these series by __name__ in the same rule",
+        ),
         Action::Drop | Action::DropEqual => ("drops", NARROW),
         Action::LabelMap | Action::LabelDrop | Action::LabelKeep => {
             ("changes the labels of", "adapt the queries and alerts that use them")
@@ -203,8 +203,8 @@ fn limits(job: &Section) -> Found {
     let is_set = |limit: &&str| text(job, limit).is_some_and(|value| value != "0");
     let difference = |limit| {
         let text = format!(
-            "{limit} counts before metric_relabel_configs, in Prometheus after them: raise it to what the \
-             targets expose, or their scrapes fail"
+            "{limit} applies before metric_relabel_configs, but after them in Prometheus: raise it to \
+             what the targets expose, or their scrapes will fail"
         );
         Some((job.get(limit)?.line, text))
     };
@@ -219,7 +219,7 @@ fn bounds(job: &Section) -> Found {
         let Config { source_labels, regex, .. } = rule.config();
         let label = source_labels.iter().find(|label| *label == "le" || *label == "quantile")?;
         let number = regex.split(['|', '(', ')', ';']).find(is_whole).filter(|_| !regex.contains(".0"))?;
-        Some((line, format!("{label} {number} is {number}.0 here, as in Prometheus 3: write the regex so")))
+        Some((line, format!("{label} {number} is {number}.0 here, as in Prometheus 3: update the regex")))
     };
     rules(job, "metric_relabel_configs").into_iter().filter_map(difference).collect()
 }
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_count_on_labels_of_the_job_are_named() {
+    fn warns_about_rules_that_read_preset_labels() {
         let keep = "{source_labels: [job], regex: k, action: Keep}";
         let remedy = "{source_labels: [job], regex: \"\", target_label: job, replacement: \"k\"}";
         for (rules, part) in [
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_for_metrics_that_hit_up_are_named() {
+    fn warns_about_metric_rules_that_affect_up() {
         for (rule, part) in [
             ("source_labels: [__name__], regex: a, action: keep", Some("drops up and scrape_*")),
             ("source_labels: [__name__], regex: 'a|up|scrape_.*', action: keep", None),
@@ -334,17 +334,17 @@ mod tests {
     }
 
     #[test]
-    fn limits_before_rules_and_labels_against_params_are_named() {
+    fn warns_about_limits_and_param_label_conflicts() {
         let drops = "metric_relabel_configs: [{source_labels: [a], regex: b, action: drop}]";
         let trims = "metric_relabel_configs: [{regex: b, action: labeldrop}]";
         let labelled = "static_configs: [{labels: {__param_module: a}}]";
         for (first, second, part) in [
-            ("sample_limit: 5", drops, Some("sample_limit counts before")),
+            ("sample_limit: 5", drops, Some("sample_limit applies before")),
             ("sample_limit: 0", drops, None),
             ("sample_limit: 5", trims, None),
-            ("label_limit: 5", trims, Some("label_limit counts before")),
+            ("label_limit: 5", trims, Some("label_limit applies before")),
             ("label_limit: 5", "", None),
-            (labelled, "params: {module: [b]}", Some("__param_module goes before")),
+            (labelled, "params: {module: [b]}", Some("__param_module overrides")),
             (labelled, "params: {other: [b]}", None),
         ] {
             assert_told(&format!("{first}\n{second}"), part);

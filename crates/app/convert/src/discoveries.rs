@@ -29,8 +29,9 @@ pub fn discoveries(
             if kind == "nomad" {
                 let label = numbered(label, at);
                 report.error(format!(
-                    "line {}: nomad service discovery is left out, as by Alloy: add `{name} \"{label}\" {{ }}` with these \
-                     settings, and `{name}.{label}.targets` to the job's targets",
+                    "line {}: nomad service discovery is omitted, as in Alloy's converter: add `{name} \
+                     \"{label}\" {{ }}` with these settings, and add `{name}.{label}.targets` to the job's \
+                     targets",
                     node.line
                 ));
                 continue;

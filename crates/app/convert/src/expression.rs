@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_spelled_as_their_argument_takes_them() {
+    fn values_are_formatted_for_their_argument_type() {
         let read = |text: &str| super::super::yaml::read(text).unwrap();
         for (written, type_name, wanted) in [
             ("1d12h", "duration", "\"36h0m0s\""),

@@ -28,7 +28,7 @@ impl Extra {
                     extra.has_next_integrations |= features.any(|feature| feature == "integrations-next");
                 }
                 // Its value may be a secret.
-                _ => report.note(&format!("--extra-args: {name} is left out: see `collector run --help`")),
+                _ => report.note(&format!("--extra-args: {name} is ignored: see `collector run --help`")),
             }
         }
         extra
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flags_are_read_in_each_spelling_and_others_are_named() {
+    fn parses_all_flag_spellings_and_reports_unknown_flags() {
         let both = Extra { expands: true, has_next_integrations: true };
         let mut report = Report::new(crate::catalog::test_families());
         for (flags, wanted) in [
@@ -52,7 +52,7 @@ mod tests {
         }
         assert_eq!(
             report.lines,
-            ["(Warning) --extra-args: -client.url is left out: see `collector run --help`"]
+            ["(Warning) --extra-args: -client.url is ignored: see `collector run --help`"]
         );
     }
 }

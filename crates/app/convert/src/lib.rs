@@ -103,9 +103,7 @@ pub fn convert(
     }
     match node.value {
         Value::Map(config) => Ok(format.convert(config, extra, report)),
-        _ => {
-            Err("it has no keys and values; a configuration in Alloy's syntax needs no conversion".to_owned())
-        }
+        _ => Err("expected a YAML mapping; a configuration in Alloy's syntax needs no conversion".to_owned()),
     }
 }
 
@@ -114,7 +112,7 @@ fn check(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
     let found = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
     if found.diagnostics.has_errors() {
-        report.error(format!("the result can't be loaded: {}", found.diagnostics));
+        report.error(format!("the result is not a valid configuration: {}", found.diagnostics));
     }
 }
 
@@ -144,7 +142,7 @@ impl Report {
 
     /// Reports a setting that has no equivalent.
     fn unsupported(&mut self, what: &str, line: usize) {
-        self.error(format!("line {line}: {what} can't be converted"));
+        self.error(format!("line {line}: {what} cannot be converted"));
     }
 
     /// Reports the unconsumed keys of a section.
@@ -164,10 +162,7 @@ impl Report {
     /// Returns a node as a section, and reports an error if it is not a mapping.
     fn section(&mut self, place: &str, node: Node) -> Section {
         if !matches!(node.value, Value::Map(_)) && !node.is_null() {
-            self.error(format!(
-                "line {}: {place} can't be converted: it has to have keys and values",
-                node.line
-            ));
+            self.error(format!("line {}: {place} cannot be converted: it must be a mapping", node.line));
         }
         node.section()
     }
@@ -180,13 +175,15 @@ impl Report {
 
     /// Warns about an omitted setting, and names the alternative.
     fn warning(&mut self, what: &str, line: usize, instead: &str) {
-        self.note(&format!("line {line}: {what} is left out: {instead}"));
+        self.note(&format!("line {line}: {what} is omitted: {instead}"));
     }
 
     /// Suggests a manual addition where the output, which matches Alloy's, behaves differently than the
     /// source.
     fn advise(&mut self, line: usize, difference: &str, place: &str, addition: &str) {
-        self.note(&format!("line {line}: {difference}: to keep it as it was, give {place} `{addition}`"));
+        self.note(&format!(
+            "line {line}: {difference}: to keep the original behavior, give {place} `{addition}`"
+        ));
     }
 
     /// Warns about a minor difference.

@@ -74,7 +74,7 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
     let label = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
     write(&mut config, &label, &mut writes, report);
     let receiver = if writes.is_empty() {
-        report.note("nothing is sent anywhere: the file has no remote_write");
+        report.note("no data will be sent: the file has no remote_write");
         "[]".to_owned()
     } else {
         format!("[prometheus.remote_write.{label}.receiver]")
@@ -213,9 +213,9 @@ fn name_of(job: &Section, line: usize, taken: &mut HashSet<String>, report: &mut
     // A name with variables is known only at run time.
     let Some(name) = name else { return String::new() };
     if name.is_empty() {
-        report.error(format!("line {line}: a job has no job_name: give it one"));
+        report.error(format!("line {line}: a job has no job_name: add one"));
     } else if !taken.insert(name.clone()) {
-        report.error(format!("line {line}: job_name {name:?} is there twice: rename one job, or join them"));
+        report.error(format!("line {line}: duplicate job_name {name:?}: rename one job, or merge them"));
     }
     name
 }

@@ -83,7 +83,7 @@ pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut R
         config.take("client").filter(|node| node.clone().section().take_text("url").as_deref() != Some("")),
     );
     if clients.is_empty() {
-        report.note("nothing is sent anywhere: the file has no clients");
+        report.note("no data will be sent: the file has no clients");
     }
     let mut limits = config.take_section("limits_config");
     let streams = limits.take_text("max_streams").filter(|streams| streams != "0");
@@ -107,10 +107,10 @@ pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut R
         blocks.extend(write(client, &numbered(&writer, at), streams.as_deref(), report));
     }
     if config.take_section("tracing").take("enabled").and_then(|node| node.truth()) == Some(true) {
-        report.note("tracing is left out: see the block tracing");
+        report.note("tracing is omitted: see the tracing block");
     }
     if let Some(node) = config.take("server") {
-        report.warning("server", node.line, "the collector's listener has the flags --server.http.*");
+        report.warning("server", node.line, "configure the listener with the --server.http.* flags");
     }
     targets.0.retain(|(key, node)| key != "stdin" || node.truth() != Some(false));
     let rests =
@@ -135,7 +135,8 @@ fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mu
             with_variables(node, false);
         } else if let Some((name, line)) = first_variable(node) {
             report.note(&format!(
-                "line {line}: ${{{name}}} stays text; if it is a variable, add --extra-args=-config.expand-env"
+                "line {line}: ${{{name}}} is kept as literal text; if it is a variable, add \
+                 --extra-args=-config.expand-env"
             ));
         }
     }
@@ -232,7 +233,12 @@ impl<'a> Job<'a> {
     fn tell_position(&self, line: usize, report: &mut Report) {
         let place = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
         let lines = format!("file = {}` and `name = {}", self.global.positions, quoted(&self.name));
-        report.advise(line, "the journal is read again, not from Promtail's position", &place, &lines);
+        report.advise(
+            line,
+            "the journal is reread instead of resuming from Promtail's position",
+            &place,
+            &lines,
+        );
     }
 
     fn only_own_pods(&mut self) {

@@ -21,7 +21,8 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     let line = node.line;
     let Ok([(name, mut config)]) = <[_; 1]>::try_from(node.section().0) else {
         report.error(format!(
-            "line {line}: a pipeline stage is one name that ends with `:`, with its settings indented below it"
+            "line {line}: a pipeline stage must be a single name followed by `:`, with its settings \
+             indented below it"
         ));
         return None;
     };
@@ -52,8 +53,9 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     if name == "drop"
         && let Err((key, line)) = of_drop(&mut section)
     {
-        report
-            .error(format!("line {line}: pipeline stage drop is left out, as Promtail can't read its {key}"));
+        report.error(format!(
+            "line {line}: pipeline stage drop is omitted because its {key} is invalid in Promtail"
+        ));
         return None;
     }
     body.fill(nested(), section, &DIALECT, &format!("pipeline stage {name}"), report);
@@ -101,7 +103,12 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
         section.lift("config");
         if !section.has("prefix") {
             let addition = format!("prefix = \"{PREFIX}\"");
-            report.advise(line, "the metric's name begins otherwise", &format!("{block} {name}"), &addition);
+            report.advise(
+                line,
+                "the metric name has a different prefix",
+                &format!("{block} {name}"),
+                &addition,
+            );
         }
         section.put("name", Value::Scalar(name, true));
         let mut inner = Body::default();
@@ -127,7 +134,7 @@ pub fn of_limits(limits: &mut Section, report: &mut Report) -> Vec<(String, Body
             body.set("drop", "true");
         }
         stages.push(("stage.limit".to_owned(), body));
-        report.note("limits_config: the limits on lines hold for each job here, not for all together");
+        report.note("limits_config: line limits apply to each job separately, not to all jobs together");
     }
     let truncates = limits.take_text("max_line_size_truncate").as_deref() == Some("true");
     if let Some(size) = limits.take_text("max_line_size").filter(|size| size != "0") {

@@ -26,7 +26,7 @@ fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<Strin
 }
 
 #[test]
-fn a_job_of_prometheus_becomes_components_and_what_is_left_is_named() {
+fn converts_prometheus_job_and_reports_unsupported_keys() {
     let (text, report) = converted(
         Format::Prometheus,
         "global: {scrape_interval: 1d, evaluation_interval: 1m}\n\
@@ -42,11 +42,11 @@ fn a_job_of_prometheus_becomes_components_and_what_is_left_is_named() {
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert_eq!(report, ["(Error) line 1: global evaluation_interval can't be converted"]);
+    assert_eq!(report, ["(Error) line 1: global evaluation_interval cannot be converted"]);
 }
 
 #[test]
-fn a_job_without_a_timeout_has_one_that_fits() {
+fn default_timeout_is_capped_at_the_interval() {
     let (text, report) = converted(
         Format::Prometheus,
         "global: {scrape_interval: 5s, external_labels: {replica: '${HOSTNAME}', zone: $ZONE-a}}\n\
@@ -62,7 +62,7 @@ fn a_job_without_a_timeout_has_one_that_fits() {
 }
 
 #[test]
-fn names_that_become_one_label_stay_apart() {
+fn colliding_labels_are_made_unique() {
     let file = "scrape_configs: [{job_name: a-b}, {job_name: a_b}]\nremote_write: [{url: http://m}]";
     let (text, report) = converted(Format::Prometheus, file);
     assert!(text.contains("\"a_b\" {") && text.contains("\"a_b_2\" {"), "{text}");
@@ -70,7 +70,7 @@ fn names_that_become_one_label_stay_apart() {
 }
 
 #[test]
-fn actions_are_read_in_any_case_and_differences_are_warnings() {
+fn actions_are_case_insensitive_and_differences_warn() {
     let (text, report) = converted(
         Format::Prometheus,
         "remote_write: [{url: http://m, write_relabel_configs: [{action: LabelDrop, regex: a}]}]\n\
@@ -84,7 +84,7 @@ fn actions_are_read_in_any_case_and_differences_are_warnings() {
 }
 
 #[test]
-fn what_is_refused_is_named_with_its_line_of_the_file() {
+fn errors_have_source_line_numbers() {
     let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
                 - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
                 - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
@@ -95,7 +95,7 @@ fn what_is_refused_is_named_with_its_line_of_the_file() {
         "4: prometheus.remote_write.default: \"x\" should be number",
         "10: discovery.relabel.a: error parsing regexp",
         "11: prometheus.scrape.a: \"soon\"",
-        "12: job_name \"a\" is there twice",
+        "12: duplicate job_name \"a\"",
         "14: discovery.file.a_2: missing required attribute",
         "15: a job has no job_name",
     ] {
@@ -105,7 +105,7 @@ fn what_is_refused_is_named_with_its_line_of_the_file() {
 }
 
 #[test]
-fn with_clustering_jobs_are_shared_and_integrations_are_not() {
+fn clustering_applies_to_jobs_but_not_integrations() {
     let jobs = "scrape_configs: [{job_name: a}, {job_name: b}]";
     let pipeline = "service: {pipelines: {metrics: {receivers: [prometheus], exporters: [debug]}}}";
     for (file, shared) in [
@@ -128,7 +128,7 @@ fn with_clustering_jobs_are_shared_and_integrations_are_not() {
 }
 
 #[test]
-fn a_result_that_can_not_be_loaded_is_no_success() {
+fn invalid_result_is_an_error() {
     let mut report = Report::new(crate::catalog::test_families());
     let file = "receivers: {otlp: {protocols: {grpc: }}}\nprocessors: {batch/a-b: , batch/a_b: }\nexporters: {debug: }\n\
                 service: {pipelines: {traces: {receivers: [otlp], processors: [batch/a-b, batch/a_b], exporters: [debug]}}}";
@@ -137,7 +137,7 @@ fn a_result_that_can_not_be_loaded_is_no_success() {
 }
 
 #[test]
-fn stages_and_clients_of_promtail_become_components() {
+fn converts_promtail_stages_and_clients() {
     let (text, report) = converted(
         Format::Promtail,
         "clients: [{url: http://l/loki/api/v1/push, batchsize: 1500}]\n\
@@ -160,7 +160,7 @@ fn stages_and_clients_of_promtail_become_components() {
 }
 
 #[test]
-fn pipelines_of_opentelemetry_become_references() {
+fn converts_otel_pipelines_to_references() {
     let (text, report) = converted(
         Format::Otelcol,
         "receivers:\n  otlp: {protocols: {grpc: }}\n  \
@@ -189,7 +189,7 @@ fn pipelines_of_opentelemetry_become_references() {
 }
 
 #[test]
-fn instances_and_integrations_of_the_agent_have_their_names() {
+fn agent_instances_and_integrations_are_labeled_by_name() {
     let (text, report) = converted(
         Format::Static,
         "metrics:\n  global: {scrape_interval: 30s, remote_write: [{url: http://m}]}\n  \
@@ -214,7 +214,7 @@ fn instances_and_integrations_of_the_agent_have_their_names() {
 }
 
 #[test]
-fn every_key_that_is_left_out_is_named_with_its_line() {
+fn omitted_keys_are_reported_with_their_line() {
     for (format, file, wanted) in [
         (
             Format::Prometheus,
@@ -252,7 +252,7 @@ fn every_key_that_is_left_out_is_named_with_its_line() {
 }
 
 #[test]
-fn jobs_inherit_limits_and_merged_keys_and_azure_has_its_login() {
+fn converts_inherited_limits_merge_keys_and_azure_auth() {
     let (text, report) = converted(
         Format::Prometheus,
         "global: {sample_limit: 5}\nremote_write: [{url: http://m}]\nscrape_configs:\n\
@@ -266,11 +266,14 @@ fn jobs_inherit_limits_and_merged_keys_and_azure_has_its_login() {
 }
 
 #[test]
-fn variables_in_stages_need_promtails_flag() {
+fn variables_in_stages_require_expand_env() {
     let file = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}\n  \
                 pipeline_stages: [{static_labels: {zone: '${ZONE}'}}]";
     let (text, report) = converted(Format::Promtail, file);
-    assert!(text.contains("\"${ZONE}\"") && report[0].contains("line 5: ${ZONE} stays text"), "{report:?}");
+    assert!(
+        text.contains("\"${ZONE}\"") && report[0].contains("line 5: ${ZONE} is kept as literal text"),
+        "{report:?}"
+    );
     let (text, report) = converted_with(Format::Promtail, file, "-config.expand-env=true");
     assert!(
         text.contains("zone = coalesce(sys.env(\"ZONE\"), \"\")") && !report.concat().contains("ZONE"),
@@ -279,7 +282,7 @@ fn variables_in_stages_need_promtails_flag() {
 }
 
 #[test]
-fn a_connector_is_there_once_and_joins_pipelines_of_other_names() {
+fn connector_is_written_once_and_links_pipelines() {
     let (text, report) = converted(
         Format::Otelcol,
         "receivers: {otlp: {protocols: {grpc: }}}\nconnectors: {spanmetrics: }\nexporters: {debug: }\n\
@@ -293,7 +296,7 @@ fn a_connector_is_there_once_and_joins_pipelines_of_other_names() {
 }
 
 #[test]
-fn the_agents_server_traces_and_newer_integrations_are_converted() {
+fn converts_agent_server_traces_and_next_integrations() {
     let (text, report) = converted_with(
         Format::Static,
         "server: {log_level: '${COLLECTOR_TEST_NOT_SET:-debug}'}\n\
@@ -320,7 +323,7 @@ fn the_agents_server_traces_and_newer_integrations_are_converted() {
 }
 
 #[test]
-fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
+fn report_suggests_additions_for_behavior_differences() {
     let clients = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}";
     for (format, file, absent, wanted) in [
         (
@@ -333,7 +336,7 @@ fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
             Format::Promtail,
             &*format!("{clients}\n  pipeline_stages: [{{drop: {{older_than: soon}}}}]"),
             "stage.drop",
-            "(Error) line 5: pipeline stage drop is left out, as Promtail can't read its older_than",
+            "(Error) line 5: pipeline stage drop is omitted because its older_than is invalid in Promtail",
         ),
         (
             Format::Prometheus,
@@ -345,7 +348,7 @@ fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
             Format::Static,
             "integrations:\n  blackbox: {enabled: true, config_file: b, probe_timeout_offset: 2}",
             "\"2s\"",
-            "line 2: probes have more time: to keep it as it was, give \
+            "line 2: probes have a longer timeout: to keep the original behavior, give \
              prometheus.exporter.blackbox.integrations_blackbox `probe_timeout_offset = \"2s\"`",
         ),
     ] {
@@ -361,7 +364,7 @@ fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
 
 /// The first hash is Alloy's. The second is from JSON written by hand to match Prometheus' structs.
 #[test]
-fn the_agents_endpoints_keep_their_names() {
+fn agent_endpoints_keep_their_generated_names() {
     let (text, _) = converted(
         Format::Static,
         "metrics:\n  global: {remote_write: [{url: 'http://localhost:9009/api/prom/push'}]}\n  configs:\n  \
@@ -408,7 +411,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
             other.push(name.replace("convert/testdata", ""));
         }
     }
-    println!("{same} the same, {} not, {lacking} lack a component", other.len());
+    println!("{same} identical, {} different, {lacking} need an unsupported component", other.len());
     assert_eq!(other, [ON_WINDOWS]);
 }
 

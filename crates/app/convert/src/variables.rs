@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_agent_reads_variables_before_its_file() {
+    fn agent_expands_variables_before_parsing() {
         let value_of = |name: &str| (name == "A").then(|| "a".to_owned());
         assert_eq!(expanded("${A} ${B:=b} ${C}. ${1} $${A} x$", value_of), "a b . ${1} ${A} x$");
     }

@@ -220,7 +220,7 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     fn node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(format!("line {line}: too deep"));
+            return Err(format!("line {line}: nesting is too deep"));
         }
         let node = self.inner(event, line);
         self.depth -= 1;
@@ -266,8 +266,10 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
             if matches!(event, Event::MappingEnd) {
                 return Ok(section);
             }
-            let key =
-                self.node(event, line)?.text().ok_or_else(|| format!("line {line}: a key is no text"))?;
+            let key = self
+                .node(event, line)?
+                .text()
+                .ok_or_else(|| format!("line {line}: a key must be a string"))?;
             let (event, at) = self.next()?;
             let node = self.node(event, at)?;
             if key == "<<" {

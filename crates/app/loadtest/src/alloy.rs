@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pipeline_prints_as_a_configuration() {
+    fn pipeline_renders_as_configuration() {
         let mut pipeline = Pipeline::new(
             "http://127.0.0.1:1/sd".to_owned(),
             "http://127.0.0.1:2/api/v1/write".to_owned(),

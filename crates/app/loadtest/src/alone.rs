@@ -58,7 +58,7 @@ pub struct Judged {
 #[derive(Debug, thiserror::Error)]
 pub enum AloneError {
     /// The listen address could not be bound.
-    #[error("can't listen at {address}: {source}; give an address of this machine with a port that is free")]
+    #[error("failed to listen on {address}: {source}; use a local address with a free port")]
     Listen {
         /// The listen address.
         address: SocketAddr,
@@ -66,7 +66,9 @@ pub enum AloneError {
         source: std::io::Error,
     },
     /// The list of expected targets could not be fetched.
-    #[error("the targets that are to be expected: {0}; --expect takes the URL of their service discovery")]
+    #[error(
+        "failed to fetch the expected targets: {0}; --expect requires the URL of their service discovery"
+    )]
     Expect(#[from] FetchError),
 }
 
@@ -97,7 +99,7 @@ pub async fn targets(
             let rate = (now.1 - before.1) as f64 / (now.0 - before.0).as_secs_f64();
             let wanted = targets.len() as f64 / tick.as_secs_f64();
             println!(
-                "{} scrapes/s of {} that one cluster makes; {} altogether",
+                "{} scrapes/s, {} expected from one cluster; {} in total",
                 short(rate),
                 short(wanted),
                 now.1
@@ -161,7 +163,10 @@ async fn watch(options: &JudgeAlone, judge: &Judge, expected: &mut Expected) -> 
         if let Some(url) = options.expect.as_ref().filter(|_| read.elapsed() >= READ_EVERY) {
             read = Instant::now();
             if let Err(error) = expected.read(url, judge, options.interval).await {
-                tell(options, &format!("the list of targets stays as it was: {error}"));
+                tell(
+                    options,
+                    &format!("failed to refresh the target list; keeping the previous one: {error}"),
+                );
             }
         }
         let totals = judge.totals();
@@ -170,7 +175,8 @@ async fn watch(options: &JudgeAlone, judge: &Judge, expected: &mut Expected) -> 
         tell(
             options,
             &format!(
-                "{} targets, {} series, {} samples/s; over all series {} gaps, {} duplicates, {} refused, {} false markers",
+                "{} targets, {} series, {} samples/s; across all series {} gaps, {} duplicates, {} \
+                 rejected, {} false markers",
                 judge.targets_seen(),
                 totals.series,
                 short(rate),
@@ -196,7 +202,8 @@ fn print(options: &JudgeAlone, report: &Report) {
     }
     let totals = &report.totals;
     println!(
-        "\n{} slots of {} targets: {} gaps ({} never scraped, {} lost), {} duplicates, {} partial; {} samples refused, {} markers missing, {} false",
+        "\n{} slots of {} targets: {} gaps ({} never scraped, {} lost), {} duplicates, {} partial; {} \
+         samples rejected, {} markers missing, {} false",
         report.expected,
         report.targets,
         report.gaps,

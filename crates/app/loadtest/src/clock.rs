@@ -17,7 +17,7 @@ pub fn millis(duration: Duration) -> i64 {
 
 /// An invalid duration.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{text:?} is not a duration: write numbers with units, such as 500ms, 10s, 2m or 1h30m")]
+#[error("{text:?} is not a duration: use numbers with units, such as 500ms, 10s, 2m or 1h30m")]
 pub struct BadDuration {
     text: String,
 }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_with_their_units() {
+    fn parses_durations_with_units() {
         assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse_duration("10s"), Ok(Duration::from_secs(10)));
         assert_eq!(parse_duration("1.5m"), Ok(Duration::from_secs(90)));
@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused_with_the_remedy() {
+    fn invalid_duration_error_lists_examples() {
         for text in ["", "10", "s", "-1s", "10 days", "NaNs", "inf s", "1e300h"] {
             let error = parse_duration(text).expect_err(text).to_string();
             assert!(error.contains("500ms"), "{error}");

@@ -118,7 +118,7 @@ pub enum EngineError {
         reason: String,
     },
     /// The Alloy binary does not exist.
-    #[error("--alloy {0}: there is no such file; give the path of Alloy's binary")]
+    #[error("--alloy {0}: no such file; pass the path of the Alloy binary")]
     NoAlloy(PathBuf),
     /// The Alloy run failed after the collector's run finished.
     #[error("with Alloy: {0}")]
@@ -127,13 +127,13 @@ pub enum EngineError {
     #[error(transparent)]
     Targets(#[from] TargetsError),
     /// The receiver could not be started, or lost its port.
-    #[error("the receiver: {0}")]
+    #[error("receiver error: {0}")]
     Receiver(std::io::Error),
     /// A node operation failed.
     #[error(transparent)]
     LocalCluster(#[from] ClusterError),
     /// A step selects a node that is not running.
-    #[error("{word}: {choice} does not run at that time; look at its log with --dir")]
+    #[error("{word}: {choice} is not running at that time; use --dir to keep and inspect its log")]
     Nobody {
         /// The action.
         word: &'static str,
@@ -141,11 +141,12 @@ pub enum EngineError {
         choice: Choice,
     },
     /// The task of a step panicked or was cancelled.
-    #[error("a step broke off: {0}")]
+    #[error("a step was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
     /// The first samples did not arrive in time.
     #[error(
-        "only {seen} of {targets} targets were scraped and received within {within:?} after all nodes were ready; the end of the first node's log:\n{log}"
+        "only {seen} of {targets} targets were scraped and received within {within:?} after all nodes \
+         were ready; log tail of the first node:\n{log}"
     )]
     NoSamples {
         /// The number of targets with received samples.
@@ -193,7 +194,7 @@ pub async fn run(options: EngineOptions, scenario: Scenario) -> Result<Outcome, 
         outcome.report.iter().for_each(|report| screen.report(&table(report), &report.to_json()));
         return Ok(outcome);
     };
-    screen.finish(&format!("{}\n\nthe same with Alloy:", table(report)));
+    screen.finish(&format!("{}\n\nrepeating the scenario with Alloy:", table(report)));
     let theirs = play(peer, scenario, &screen).await;
     let theirs = theirs.map(|theirs| {
         outcome.interrupted = theirs.interrupted;
@@ -216,7 +217,7 @@ async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Re
         stage = begun => stage?,
         // Dropping the setup future kills everything that it has started.
         () = &mut stop => {
-            screen.finish("interrupted before the first samples: the processes are ended, there is no report");
+            screen.finish("interrupted before the first samples: processes stopped, no report");
             return Ok(Outcome { interrupted: true, report: None });
         }
     };
@@ -228,7 +229,7 @@ async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Re
     tokio::select! {
         outcome = end(&stage, screen, broken_off, error) => Ok(outcome),
         () = interrupted() => {
-            screen.finish("interrupted: the processes are ended, there is no report");
+            screen.finish("interrupted: processes stopped, no report");
             Ok(Outcome { interrupted: true, report: None })
         }
     }
@@ -237,7 +238,7 @@ async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Re
 /// Waits for in-flight data, builds the report and stops the nodes gracefully.
 async fn end(stage: &Stage, screen: &Screen, interrupted: bool, error: Option<EngineError>) -> Outcome {
     if interrupted {
-        screen.line("interrupted: ending the nodes; once more to end them at once");
+        screen.line("interrupted: stopping the nodes; interrupt again to kill them");
     }
     let report = stage.weigh(screen).await;
     let unwritten = match &stage.logs {
@@ -246,7 +247,7 @@ async fn end(stage: &Stage, screen: &Screen, interrupted: bool, error: Option<En
     };
     for (name, stopped) in stage.stop_all().await {
         if let Err(error) = stopped {
-            screen.line(&format!("{name} at the end: {error}"));
+            screen.line(&format!("failed to stop {name}: {error}"));
         }
     }
     let error = error.or(unwritten).map(|error| error.to_string());

@@ -176,7 +176,7 @@ pub(crate) fn with_type(status: StatusCode, content_type: HeaderValue, body: Vec
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The URL is invalid.
-    #[error("{url}: not a valid address: {reason}")]
+    #[error("{url}: invalid address: {reason}")]
     Address {
         /// The request URL.
         url: String,
@@ -192,7 +192,7 @@ pub enum FetchError {
         reason: String,
     },
     /// The request timed out.
-    #[error("{url}: no answer within {within:?}")]
+    #[error("{url}: request timed out after {within:?}")]
     Timeout {
         /// The request URL.
         url: String,
@@ -200,7 +200,7 @@ pub enum FetchError {
         within: Duration,
     },
     /// The response had an unexpected status.
-    #[error("{url}: answered {status}: {body}")]
+    #[error("{url}: unexpected status {status}: {body}")]
     Status {
         /// The request URL.
         url: String,
@@ -210,7 +210,7 @@ pub enum FetchError {
         body: String,
     },
     /// The response body could not be parsed.
-    #[error("{url}: unreadable answer: {reason}")]
+    #[error("{url}: invalid response: {reason}")]
     Content {
         /// The request URL.
         url: String,

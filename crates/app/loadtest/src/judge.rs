@@ -335,11 +335,11 @@ fn flaw(ledger: &Ledger, target: &Target, sample: &Pending, totals: &mut Totals)
         }
         (Order::Older, Some(Known::Same)) => {
             totals.resends += 1;
-            Some("out of order, a sample that was received before")
+            Some("out of order, resend of an earlier sample")
         }
         (Order::Conflict, _) | (Order::Older, Some(Known::Other)) => {
             totals.conflicts += 1;
-            Some("another value for a time that has one")
+            Some("conflicting value for timestamp")
         }
         (Order::Older, _) => {
             totals.disorders += 1;

@@ -128,7 +128,7 @@ pub struct Share(pub f64);
 
 /// An invalid share.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a share: write 0% to 100%, or a number from 0 to 1")]
+#[error("{0:?} is not a share: use 0% to 100%, or a number from 0 to 1")]
 pub struct BadShare(String);
 
 impl FromStr for Share {
@@ -150,12 +150,10 @@ pub struct Mix(pub Vec<Size>);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadMix {
     /// An entry could not be parsed.
-    #[error(
-        "{0:?} is no part of a mix: write shares of the targets with their series, such as 90%:500,9%:5000,1%:100000"
-    )]
+    #[error("{0:?} is not a valid mix entry: use SHARE:SERIES pairs, such as 90%:500,9%:5000,1%:100000")]
     Part(String),
     /// The shares do not add up to 100%.
-    #[error("the shares of the mix add up to {0} %, not to 100 %")]
+    #[error("the shares of the mix add up to {0}%, expected 100%")]
     Sum(String),
 }
 
@@ -201,7 +199,7 @@ mod tests {
     const BASIS: Basis = Basis { targets: 60, series: 500, interval: Duration::from_secs(2) };
 
     #[test]
-    fn what_is_not_said_is_taken_from_below_and_then_from_the_basis() {
+    fn unset_options_fall_back_to_file_then_defaults() {
         let given = Load { series: Some(7), ..Load::default() };
         let file = Load {
             targets: Some(9),
@@ -214,7 +212,7 @@ mod tests {
         assert_eq!(
             (targets.targets, targets.series, targets.mix.len(), targets.shuffle),
             (9, 7, 0, true),
-            "the given size hides the mix"
+            "an explicit series count overrides the mix"
         );
         assert_eq!(
             (load.interval(BASIS), targets.tick, targets.churn.is_none()),
@@ -231,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_read_as_people_write_them() {
+    fn shares_parse_as_percentages_or_fractions() {
         assert_eq!(
             ["5%", "0.05", " 100 %", "0"].map(|t| t.parse::<Share>().unwrap().0),
             [0.05, 0.05, 1.0, 0.0]
@@ -242,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mix_is_read_and_must_be_whole() {
+    fn mix_shares_must_add_up_to_one() {
         let mix: Mix = "90%:500,9%:5000,1%:100000".parse().unwrap();
         assert_eq!(mix.0.iter().map(|s| s.series).collect::<Vec<_>>(), [500, 5000, 100_000]);
         assert_eq!("90%:500".parse::<Mix>(), Err(BadMix::Sum("90.0".to_owned())));

@@ -102,10 +102,10 @@ pub enum ClusterError {
         source: std::io::Error,
     },
     /// There is no such node.
-    #[error("cluster: there is no node {0}")]
+    #[error("cluster: node {0} does not exist")]
     Unknown(usize),
     /// A node failed to reload its configuration.
-    #[error("{name}: did not take its new configuration: {reason}")]
+    #[error("{name}: failed to reload the configuration: {reason}")]
     Reload {
         /// The node.
         name: String,
@@ -113,7 +113,7 @@ pub enum ClusterError {
         reason: String,
     },
     /// The task that starts a node panicked or was cancelled.
-    #[error("cluster: a start broke off: {0}")]
+    #[error("cluster: a node start was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
@@ -287,15 +287,15 @@ impl Drop for LocalCluster {
 fn directory(wanted: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
     if let Some(dir) = wanted {
         std::fs::create_dir_all(dir)
-            .map_err(|source| system(format!("can't make {}", dir.display()), source))?;
+            .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
         // The path must be absolute, because each node has its own working directory.
         let dir = std::path::absolute(dir)
-            .map_err(|source| system(format!("where is {}", dir.display()), source))?;
+            .map_err(|source| system(format!("failed to resolve {}", dir.display()), source))?;
         return Ok((dir, None));
     }
     let temporary = tempfile::Builder::new().prefix("cluster-").tempdir();
     let temporary =
-        temporary.map_err(|source| system("can't make a temporary directory".to_owned(), source))?;
+        temporary.map_err(|source| system("failed to create a temporary directory".to_owned(), source))?;
     Ok((temporary.path().to_owned(), Some(temporary)))
 }
 

@@ -23,7 +23,7 @@ const READY_POLL: Duration = Duration::from_millis(50);
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// It could not be started.
-    #[error("{name}: can't start {program}: {source}; give the path of an executable file")]
+    #[error("{name}: failed to start {program}: {source}; pass the path of an executable file")]
     Start {
         /// The process.
         name: String,
@@ -33,7 +33,7 @@ pub enum ProcessError {
         source: std::io::Error,
     },
     /// The log file could not be created.
-    #[error("{name}: can't write its log {path}: {source}")]
+    #[error("{name}: failed to open the log file {path}: {source}")]
     Log {
         /// The process.
         name: String,
@@ -43,7 +43,7 @@ pub enum ProcessError {
         source: std::io::Error,
     },
     /// The process exited before it was ready.
-    #[error("{name}: ended before it was ready ({status}); the end of its log:\n{log}")]
+    #[error("{name}: exited before it was ready ({status}); log tail:\n{log}")]
     Ended {
         /// The process.
         name: String,
@@ -53,7 +53,7 @@ pub enum ProcessError {
         log: String,
     },
     /// It was not ready in time.
-    #[error("{name}: not ready within {within:?} at {url}: {last}; the end of its log:\n{log}")]
+    #[error("{name}: not ready within {within:?} at {url}: {last}; log tail:\n{log}")]
     NotReady {
         /// The process.
         name: String,
@@ -67,7 +67,7 @@ pub enum ProcessError {
         log: String,
     },
     /// The process did not exit after SIGTERM.
-    #[error("{name}: still running {within:?} after SIGTERM, so it was killed; the end of its log:\n{log}")]
+    #[error("{name}: still running {within:?} after SIGTERM, so it was killed; log tail:\n{log}")]
     Stuck {
         /// The process.
         name: String,
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_ends_when_asked_and_tells_how_long_it_took() {
+    async fn stop_returns_the_exit_status() {
         let (_dir, process) = shell("trap 'exit 7' TERM; echo on; while :; do sleep 0.01; done");
         while !process.log_tail().contains("on") {
             tokio::task::yield_now().await;
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_will_not_end_is_killed_and_named() {
+    async fn process_that_ignores_sigterm_is_killed() {
         let (_dir, process) = shell("trap '' TERM; echo deaf; while :; do sleep 0.01; done");
         while !process.log_tail().contains("deaf") {
             tokio::task::yield_now().await;
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_early_end_is_told_with_the_end_of_the_log() {
+    async fn early_exit_error_has_the_log_tail() {
         let (_dir, process) = shell("echo first; echo 'the port is taken' >&2; exit 3");
         let error = process.ready("http://127.0.0.1:1/-/ready", Duration::from_secs(20)).await.unwrap_err();
         assert!(
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_is_never_ready_is_told_with_the_last_answer() {
+    async fn readiness_timeout_error_has_the_last_response() {
         let (_dir, process) = shell("sleep 60");
         let port = Port::hold().unwrap().number();
         let error = process.ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dropping_kills() {
+    async fn drop_kills_the_process() {
         let (_dir, process) = shell("sleep 60");
         let mut ended = process.ended.clone();
         let pid = Pid::from_raw(i32::try_from(process.pid()).unwrap()).unwrap();
@@ -407,13 +407,13 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_program_is_named_with_the_remedy() {
+    fn missing_program_error_names_the_path() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let spawned = runtime.block_on(async {
             Process::spawn("node-1", Command::new("/does/not/exist"), &dir.path().join("log"))
         });
         let error = spawned.unwrap_err().to_string();
-        assert!(error.starts_with("node-1: can't start /does/not/exist:"), "{error}");
+        assert!(error.starts_with("node-1: failed to start /does/not/exist:"), "{error}");
     }
 }

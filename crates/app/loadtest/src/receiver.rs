@@ -40,7 +40,7 @@ pub enum Refused {
     #[error("{0}")]
     Samples(String),
     /// The request is not a valid Loki push request.
-    #[error("not a push request of Loki: {0}")]
+    #[error("not a Loki push request: {0}")]
     Lines(&'static str),
 }
 
@@ -316,7 +316,7 @@ impl Shared {
         let body = match Limited::new(body, MAX_REQUEST_BYTES).collect().await {
             Ok(body) => body.to_bytes(),
             Err(_) => {
-                return text(StatusCode::PAYLOAD_TOO_LARGE, "the body broke off or has more than 32 MiB");
+                return text(StatusCode::PAYLOAD_TOO_LARGE, "the body is truncated or larger than 32 MiB");
             }
         };
         if let Some(failure) = self.faults.next() {
@@ -355,23 +355,23 @@ fn unpack(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
     if declared > MAX_REQUEST_BYTES {
         return Err(format!(
-            "the snappy block declares {declared} bytes, more than the {MAX_REQUEST_BYTES} that are taken"
+            "the snappy block declares {declared} bytes, more than the limit of {MAX_REQUEST_BYTES}"
         ));
     }
     if buffer.len() < declared {
         buffer.resize(declared, 0);
     }
-    snap::raw::Decoder::new().decompress(body, buffer).map_err(|e| format!("a broken snappy block: {e}"))
+    snap::raw::Decoder::new().decompress(body, buffer).map_err(|e| format!("corrupt snappy block: {e}"))
 }
 
 /// Returns an error response if the method, path or headers are invalid.
 fn check_head(request: &Request<Incoming>, path: &str) -> Option<Reply> {
     let headers = request.headers();
     if request.uri().path() != path {
-        return Some(text(StatusCode::NOT_FOUND, &format!("there is only {path}")));
+        return Some(text(StatusCode::NOT_FOUND, &format!("not found; the only path is {path}")));
     }
     if request.method() != Method::POST {
-        return Some(text(StatusCode::METHOD_NOT_ALLOWED, "only POST is taken"));
+        return Some(text(StatusCode::METHOD_NOT_ALLOWED, "only POST is allowed"));
     }
     if !header_is(headers, header::CONTENT_ENCODING, |v| v == "snappy") {
         return Some(text(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content encoding must be snappy"));
@@ -395,7 +395,7 @@ fn header_is(headers: &HeaderMap, name: header::HeaderName, test: impl Fn(&str) 
 
 fn fail(failure: Failure) -> Reply {
     let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut reply = text(status, "refused on purpose");
+    let mut reply = text(status, "injected failure");
     if let Some(after) = failure.retry_after {
         reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after.as_secs()));
     }

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stalled_connection_goes_on_where_it_was_when_the_cut_heals() {
+    async fn stalled_connection_resumes_after_healing() {
         let (relay, cuts) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         assert_eq!(&say(&mut stream, b"ping").await.unwrap(), b"ping");
@@ -249,16 +249,22 @@ mod tests {
         stream.write_all(b"late").await.unwrap();
         let mut heard = [0; 4];
         let silence = Duration::from_millis(100);
-        assert!(tokio::time::timeout(silence, stream.read_exact(&mut heard)).await.is_err(), "nothing moves");
+        assert!(
+            tokio::time::timeout(silence, stream.read_exact(&mut heard)).await.is_err(),
+            "no data passes"
+        );
         let mut another = TcpStream::connect(relay.address()).await.unwrap();
-        assert!(tokio::time::timeout(silence, say(&mut another, b"new!")).await.is_err(), "new ones neither");
+        assert!(
+            tokio::time::timeout(silence, say(&mut another, b"new!")).await.is_err(),
+            "new connections stall too"
+        );
         cuts.heal(number);
         stream.read_exact(&mut heard).await.unwrap();
         assert_eq!(&heard, b"late");
     }
 
     #[tokio::test]
-    async fn a_reset_cut_ends_connections_and_takes_none() {
+    async fn reset_partition_closes_and_rejects_connections() {
         let (relay, cuts) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         say(&mut stream, b"ping").await.unwrap();
@@ -274,7 +280,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_on_one_side_still_hear_each_other_and_others_too() {
+    async fn nodes_on_the_same_side_stay_connected() {
         let (relay, cuts) = echo().await;
         // This process is the client, and it is isolated together with node-1.
         cuts.cut(Cut {

@@ -259,6 +259,6 @@ impl Action {
 
 /// Reads a text file, detecting its encoding.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| format!("can't read it: {error}"))?;
+    let bytes = std::fs::read(path).map_err(|error| format!("failed to read the file: {error}"))?;
     syntax::decode_text(&bytes).map(std::borrow::Cow::into_owned).map_err(|error| error.to_string())
 }

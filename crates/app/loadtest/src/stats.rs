@@ -29,7 +29,8 @@ impl ProcessStats {
     pub fn read(pid: u32) -> io::Result<Self> {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let strange = |what| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: no {what}"));
+        let strange =
+            |what| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: missing {what}"));
         let ticks = cpu_ticks(&stat).ok_or_else(|| strange("CPU times"))?;
         Ok(Self {
             cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_has_used_time_and_memory() {
+    fn reads_cpu_time_and_memory_of_this_process() {
         let before = ProcessStats::read(std::process::id()).unwrap();
         let mut work = vec![1_u64; 4 << 20];
         while ProcessStats::read(std::process::id()).unwrap().cpu_seconds < before.cpu_seconds + 0.02 {
@@ -95,14 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn names_with_parentheses_don_t_shift_the_fields() {
+    fn parentheses_in_the_name_do_not_shift_fields() {
         assert_eq!(cpu_ticks("12 (a) (b c) R 1 2 3 4 5 6 7 8 9 10 40 2 0 0"), Some(42));
         assert_eq!(cpu_ticks("12 (a"), None);
         assert_eq!(kilobytes("VmHWM:\t  20 kB\nVmRSS:\t  10 kB\n", "VmRSS:"), Some(10_240));
     }
 
     #[test]
-    fn a_process_that_is_not_there_is_an_error() {
+    fn missing_process_is_an_error() {
         assert!(ProcessStats::read(u32::MAX).is_err());
     }
 }

@@ -277,7 +277,7 @@ impl Shared {
     /// The list for service discovery: one group per target, since each has its own path and instance.
     fn discovery(&self, asked: &str) -> Reply {
         let Some(addresses) = self.addresses.get() else {
-            return text(StatusCode::SERVICE_UNAVAILABLE, "the targets are being started");
+            return text(StatusCode::SERVICE_UNAVAILABLE, "the targets are starting");
         };
         let listed = self.listed.lock().clone();
         let groups = listed.map(|target| {
@@ -298,7 +298,7 @@ impl Shared {
     async fn scrape(&self, number: usize, headers: &HeaderMap) -> Reply {
         let at_ms = now_ms();
         let Some(target) = self.targets.get(number) else {
-            return text(StatusCode::NOT_FOUND, "there is no such target");
+            return text(StatusCode::NOT_FOUND, "no such target");
         };
         if !self.options.latency.is_zero() {
             tokio::time::sleep(self.options.latency).await;
@@ -306,13 +306,14 @@ impl Shared {
         target.delay.wait().await;
         if target.down.load(Ordering::Relaxed) || self.fails(number, target) {
             target.log.failed();
-            return text(StatusCode::SERVICE_UNAVAILABLE, "this target is down on purpose");
+            return text(StatusCode::SERVICE_UNAVAILABLE, "injected failure: this target is down");
         }
         let client = if self.options.log_per_target > 0 { self.clients.number(client(headers)) } else { 0 };
         let seq = target.log.answered(at_ms, client, self.options.log_per_target);
         let rest = self.rest(number);
         let head = Bytes::from(format!(
-            "# HELP {PROBE_SEQ} Scrapes that this target has answered, this one included.\n# TYPE {PROBE_SEQ} counter\n{PROBE_SEQ} {seq}\n"
+            "# HELP {PROBE_SEQ} Scrapes that this target has served, including this one.\n# TYPE \
+             {PROBE_SEQ} counter\n{PROBE_SEQ} {seq}\n"
         ));
         self.answer(accepts_gzip(headers), head, &rest)
     }
@@ -360,7 +361,7 @@ impl Handler for Shared {
     async fn handle(&self, request: Request<Incoming>) -> Reply {
         let path = request.uri().path();
         if request.method() != Method::GET {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
+            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is allowed");
         }
         let target =
             path.strip_prefix("/t/").and_then(|p| p.strip_suffix("/metrics")).and_then(|t| t.parse().ok());
@@ -370,7 +371,7 @@ impl Handler for Shared {
                 self.discovery(asked_host(&request))
             }
             (_, Some(target)) => self.scrape(target, request.headers()).await,
-            _ => text(StatusCode::NOT_FOUND, "there are /sd and /t/{target}/metrics"),
+            _ => text(StatusCode::NOT_FOUND, "not found; valid paths are /sd and /t/{target}/metrics"),
         }
     }
 }

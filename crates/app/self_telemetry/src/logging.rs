@@ -185,7 +185,7 @@ impl Logging {
                 let over = this.level.lock().set.take_if(|(_, set)| *set == Some(end)).is_some();
                 if over {
                     this.refresh();
-                    tracing::info!("the log has the level of the configuration again");
+                    tracing::info!("log level reset to the configured level");
                 }
             });
         }
@@ -241,7 +241,7 @@ impl Logging {
     fn refresh(&self) {
         let level = self.level.lock().now();
         if let Err(error) = self.filter.reload(targets(level)) {
-            tracing::warn!(%error, "the log's level could not be changed");
+            tracing::warn!(%error, "failed to change the log level");
         }
     }
 }
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_component_logs_is_remembered_under_its_id() {
+    fn component_logs_are_kept_under_its_id() {
         let output = Arc::new(Output::default());
         let log = tracing_subscriber::registry().with(Lines(output.clone()));
         tracing::subscriber::with_default(log, || {
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn every_crate_of_the_program_is_heard_and_nobody_else_below_warnings() {
+    fn only_workspace_crates_log_below_warn() {
         // Build-time crates, test crates and tools do not log.
         for name in crates().iter().filter(|name| {
             ![
@@ -424,7 +424,7 @@ mod tests {
             ]
             .contains(&name.as_str())
         }) {
-            assert!(OURS.contains(&name.as_str()), "{name} is missing in OURS");
+            assert!(OURS.contains(&name.as_str()), "{name} is missing from the list of workspace crates");
         }
         let debug = targets(Level::DEBUG);
         assert!(debug.would_enable("cluster::node", &Level::DEBUG));

@@ -59,7 +59,8 @@ impl Spans {
     pub fn new() -> Result<Self, prometheus::Error> {
         let dropped = IntCounter::new(
             "collector_tracing_dropped_spans_total",
-            "Spans of the collector's own work that found no room on their way.",
+            "Spans of the collector's own traces that were dropped because the queue or a receiver was \
+             full.",
         )?;
         let (config, waiting) = (Mutex::default(), Mutex::default());
         Ok(Self(Arc::new(Shared { config, waiting, enough: Notify::new(), dropped })))

@@ -311,7 +311,7 @@ mod tests {
     const B: [(&str, &str); 3] = [("__name__", "cpu"), ("cpu", "0"), ("job", "node")];
 
     #[test]
-    fn series_come_back_as_they_went_in_and_share_symbols() {
+    fn series_round_trip_and_share_symbols() {
         let mut builder = ChunkBuilder::default();
         builder.push(A.into_iter()).unwrap();
         builder.push(B.into_iter()).unwrap();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_chunk_refuses_and_stays_as_it_was() {
+    fn full_chunk_rejects_series_and_is_unchanged() {
         let mut builder = ChunkBuilder::default();
         for _ in 0..MAX_CHUNK_SERIES {
             builder.push(A.into_iter()).unwrap();
@@ -346,12 +346,12 @@ mod tests {
             (0..20_000).map(|i| (format!("n{i:05}"), format!("v{i}"))).collect();
         let series = || wide.iter().map(|(n, v)| (n.as_str(), v.as_str()));
         builder.push(series()).unwrap();
-        assert_eq!(builder.push(series()), Err(Full), "bounded as if all symbols were new");
+        assert_eq!(builder.push(series()), Err(Full), "the limit assumes that all symbols are new");
         assert_eq!(builder.finish().series(0).iter().count(), 20_000);
     }
 
     #[test]
-    fn series_keep_what_is_said_about_their_families() {
+    fn series_keep_their_family_metadata() {
         let family = |name: &str| Metadata { family: name.into(), ..Metadata::default() }.shared();
         let (up, cpu) = (family("up"), family("cpu"));
         let mut builder = ChunkBuilder::default();
@@ -366,11 +366,11 @@ mod tests {
         assert_eq!(told, [None, Some("cpu"), None, Some("up"), Some("cpu"), None]);
         assert_eq!(chunk.families().len(), 2);
         builder.push(A.into_iter()).unwrap();
-        assert!(builder.finish().metadata(0).is_none(), "a builder begins anew");
+        assert!(builder.finish().metadata(0).is_none(), "finish resets the builder");
     }
 
     #[test]
-    fn chunk_numbers_are_unique() {
+    fn chunk_ids_are_unique() {
         let mut builder = ChunkBuilder::default();
         assert_ne!(builder.finish().id(), builder.finish().id());
     }

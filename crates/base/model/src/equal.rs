@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_repeated_if_an_earlier_one_has_its_labels() {
+    fn finds_rows_that_duplicate_an_earlier_row() {
         assert_eq!(repeated(&layout(&["a", "b", "a", "c", "b", "a"])), [(2, 0), (4, 1), (5, 0)]);
         let many: Vec<String> = (0..5000).map(|n| format!("m{}", n % 4999)).collect();
         assert_eq!(repeated(&layout(&many.iter().map(String::as_str).collect::<Vec<_>>())), [(4999, 0)]);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_shared_if_another_layout_has_their_labels() {
+    fn finds_rows_that_occur_in_other_layouts() {
         assert_eq!(
             shared(&layout(&["a", "b", "c", "a"]), &[layout(&["x", "a"]), layout(&["c", "a"])]),
             [0, 2, 3]

@@ -187,13 +187,13 @@ impl QueueControl for Passage<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Room {
     /// The queue accepts more data.
-    #[error("there is room")]
+    #[error("capacity is available")]
     Free,
     /// The queue would drop and count further data. This does not block other queues.
-    #[error("a queue on the way is full")]
+    #[error("a downstream queue is full")]
     Full,
     /// The queue blocks all sources.
-    #[error("a queue on the way is closed or must not drop anything")]
+    #[error("a downstream queue is closed or is applying backpressure")]
     Blocked,
 }
 
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_stops_nobody_else_and_a_blocked_one_stops_all() {
+    fn capacity_is_full_if_all_are_full_and_blocked_if_any_is() {
         let room = |rooms: &[Room]| Way(rooms.iter().map(|room| Queue(*room, false)).collect()).room(());
         assert_eq!(room(&[]), Room::Free);
         assert_eq!(room(&[Room::Full, Room::Free]), Room::Free);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_passage_has_the_room_of_what_is_behind_it() {
+    fn transient_buffer_reports_downstream_capacity() {
         struct Through(bool, Way);
         impl Consume<Samples> for Through {
             fn consume(&self, _: Batch) {}
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn one_durable_queue_is_enough_and_all_must_have_acknowledged() {
+    fn durability_needs_one_queue_and_acknowledgment_needs_all() {
         let way = Way(vec![Queue(Room::Free, true), Queue(Room::Free, false)]);
         assert!(way.is_durable(()) && !way.is_acknowledged((), 1));
         assert!(!Way(vec![]).is_durable(()) && Way(vec![]).is_acknowledged((), 1));

@@ -97,7 +97,7 @@ impl<'a> ItemRef<'a> {
     pub fn to_item(&self) -> Item {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let text = match &self.content {
-            Content::Value(value) if is_stale(*value) => "ends".to_owned(),
+            Content::Value(value) if is_stale(*value) => "stale".to_owned(),
             Content::Value(value) => value.to_string(),
             Content::Histogram { count, sum } => format!("count {count}, sum {sum}"),
             Content::Text(line) => cut(line),
@@ -143,9 +143,9 @@ mod tests {
     }
 
     #[test]
-    fn numbers_read_as_people_write_them() {
+    fn formats_values_and_histograms() {
         let text = |content| item(content).to_item().text;
-        assert_eq!([text(Content::Value(1.5)), text(Content::Value(STALE_NAN))], ["1.5", "ends"]);
+        assert_eq!([text(Content::Value(1.5)), text(Content::Value(STALE_NAN))], ["1.5", "stale"]);
         assert_eq!(text(Content::Histogram { count: 2.0, sum: 3.5 }), "count 2, sum 3.5");
     }
 }

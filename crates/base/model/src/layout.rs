@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn only_chunks_that_lose_a_row_are_new() {
+    fn removing_rows_shares_unaffected_chunks() {
         let mut builder = LayoutBuilder::default();
         for names in [&["a", "b"][..], &["c"], &["d", "e"]] {
             names.iter().for_each(|name| builder.push([("__name__", *name)].into_iter()).unwrap());
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_is_taken_over_without_a_copy() {
+    fn push_chunk_shares_the_chunk() {
         let mut builder = LayoutBuilder::default();
         builder.push([("__name__", "a")].into_iter()).unwrap();
         let first = builder.finish();

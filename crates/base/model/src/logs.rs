@@ -93,7 +93,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     #[test]
-    fn lines_that_are_lost_say_so() {
+    fn discarding_lines_fails_their_receipt() {
         let safe = Arc::new(AtomicBool::new(true));
         let told = safe.clone();
         let receipt = Receipt::new(move |is_safe| told.store(is_safe, Ordering::Relaxed));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_taken_apart_in_order() {
+    fn lines_split_in_order() {
         let entry = |line| Entry { time: 5_000_000, line, stream: 0, metadata: 0 };
         let entries = ["a", "b", "c"].map(entry);
         let streams = [Labels::empty()];
@@ -116,7 +116,7 @@ mod tests {
         );
         assert!(Logs::around(&lines, 3).is_none());
         let lost = Lines { streams: &[], ..lines };
-        assert!(Logs::items(&lost).all(|item| item.labels.is_empty()), "a stream that is not there");
+        assert!(Logs::items(&lost).all(|item| item.labels.is_empty()), "a missing stream yields no labels");
         assert_eq!(Logs::items(&lines).map(|item| item.to_item().time).collect::<Vec<_>>(), [5, 5, 5]);
     }
 

@@ -96,13 +96,13 @@ mod tests {
     }
 
     #[test]
-    fn equal_metadata_are_one_value() {
+    fn equal_metadata_is_interned() {
         let (a, b, c) = (named("a").shared(), named("a").shared(), named("c").shared());
         assert!(Arc::ptr_eq(&a, &b) && !Arc::ptr_eq(&a, &c));
     }
 
     #[test]
-    fn what_nobody_holds_is_swept() {
+    fn unused_metadata_is_swept() {
         let mut table = Interned::default();
         for n in 0..10 * MIN_SWEEP {
             drop(table.intern(named(&n.to_string())));

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_is_shown_by_its_labels_and_its_size() {
+    fn profile_item_has_labels_and_size() {
         let labels = [("__name__", "memory"), ("service_name", "web")].into_iter().collect();
         let body = Bytes::from_static(b"\x1f\x8b");
         let profile = Profile { time: 5, labels, id: "".into(), body, upload: None };

@@ -160,7 +160,7 @@ impl Drop for Receipt {
 
 impl fmt::Debug for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_wanted() { "Receipt" } else { "Receipt(nobody's)" })
+        f.write_str(if self.is_wanted() { "Receipt" } else { "Receipt(untracked)" })
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_done_when_the_last_keeper_has_settled() {
+    fn completes_when_last_clone_is_acknowledged() {
         let (first, told) = receipt();
         let second = first.clone();
         first.settle();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_that_is_dropped_means_that_a_part_is_lost() {
+    fn dropped_clone_reports_loss() {
         let (first, told) = receipt();
         drop(first.clone());
         first.settle();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn one_stands_for_several() {
+    fn combined_receipt_completes_all_parts() {
         let ((first, of_first), (second, of_second)) = (receipt(), receipt());
         Receipt::of_all([first, Receipt::default(), second]).settle();
         assert_eq!((&*of_first.lock().unwrap(), &*of_second.lock().unwrap()), (&vec![true], &vec![true]));

@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_text_is_cut() {
+    fn long_text_is_truncated() {
         assert_eq!(format!("{:.2?} {:.2?}", Short("äöü\n"), Short("a\n")), "\"äö\"… \"a\\n\"");
     }
 }

@@ -185,7 +185,7 @@ impl Metrics {
     ) -> Result<M, Error> {
         let mut known = self.0.known.lock();
         if let Some(known) = known.get(name) {
-            let taken = || Error::Msg(format!("{name} is a metric of another kind already"));
+            let taken = || Error::Msg(format!("{name} is already registered as a different metric type"));
             return known.metric.downcast_ref::<M>().cloned().ok_or_else(taken);
         }
         let metric = make(Opts::new(name, help).const_labels(self.0.labels.clone()))?;
@@ -242,16 +242,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_for_one_metric() {
+    fn same_name_returns_the_same_metric() {
         let metrics = Metrics::detached();
         metrics.counters("a_total", "A.", &["x"]).unwrap().with_label_values(&["1"]).inc();
         metrics.counters("a_total", "A.", &["x"]).unwrap().with_label_values(&["1"]).inc();
         assert!(metrics.text().contains("a_total{x=\"1\"} 2"));
-        assert!(metrics.gauge("a_total", "A.").unwrap_err().to_string().contains("another kind"));
+        assert!(metrics.gauge("a_total", "A.").unwrap_err().to_string().contains("different metric type"));
     }
 
     #[test]
-    fn parts_have_metrics_of_one_name() {
+    fn labeled_sets_share_metric_names() {
         let metrics = Metrics::detached();
         let [a, b] = ["a", "b"].map(|name| metrics.with_labels([("remote_name", name)]));
         a.counter("sent_total", "Sent.").unwrap().inc();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_elsewhere_is_read_and_goes_on_in_another_place() {
+    fn callback_counter_continues_after_reregistration() {
         let metrics = Metrics::detached();
         metrics.read_counter("hits_total", "Hits.", || 5).unwrap();
         assert!(metrics.text().contains("hits_total 5\n") && metrics.text().contains("hits_total 5\n"));

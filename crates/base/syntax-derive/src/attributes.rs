@@ -117,7 +117,7 @@ impl<'a> FieldSpec<'a> {
 
     fn checked(self) -> Result<Self> {
         if self.required && self.default.is_some() {
-            return Err(Error::new_spanned(self.ident, "a required field has no default"));
+            return Err(Error::new_spanned(self.ident, "a required field cannot have a default"));
         }
         if self.default.is_some() && !matches!(self.kind, Kind::Attribute | Kind::Block) {
             return Err(Error::new_spanned(self.ident, "only attributes and blocks can have a default"));

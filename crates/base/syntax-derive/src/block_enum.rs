@@ -9,7 +9,7 @@ use crate::attributes::{Container, doc, each_option};
 pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let container = Container::parse(input)?;
     let Data::Enum(data) = &input.data else {
-        return Err(Error::new_spanned(&input.ident, "only enums can be derived"));
+        return Err(Error::new_spanned(&input.ident, "`BlockEnum` can only be derived for enums"));
     };
     let ident = &input.ident;
     let variants = data

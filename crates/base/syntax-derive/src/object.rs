@@ -10,7 +10,7 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let container = Container::parse(input)?;
     let specs = fields(input)?;
     if let Some(spec) = specs.iter().find(|spec| spec.kind != Kind::Attribute) {
-        return Err(Error::new_spanned(spec.ident, "fields of an object are attributes"));
+        return Err(Error::new_spanned(spec.ident, "an object can only have attribute fields"));
     }
     let ident = &input.ident;
     let type_name = container.type_name.unwrap_or_else(|| "object".to_owned());

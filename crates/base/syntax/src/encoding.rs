@@ -25,7 +25,7 @@ pub enum EncodingError {
     #[error("is neither UTF-8 nor UTF-16 text: save it as UTF-8")]
     Utf8(usize),
     /// The data appears to be UTF-16 but is invalid.
-    #[error("is marked as UTF-16 text and is none: save it as UTF-8")]
+    #[error("has a UTF-16 byte order mark but is not valid UTF-16: save it as UTF-8")]
     Utf16,
     /// UTF-32, which is unsupported. No tool writes it by default.
     #[error("is encoded in UTF-32: save it as UTF-8")]
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_text_is_the_same_in_each_encoding() {
+    fn decodes_same_text_from_each_encoding() {
         let text = "päss 😀\r\n";
         let utf16 = |bytes: fn(u16) -> [u8; 2]| {
             "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(bytes).collect()
@@ -106,12 +106,12 @@ mod tests {
             assert_eq!(decode_text(&file).as_deref(), Ok(text), "{file:x?}");
         }
         assert_eq!(decode_text(b"").as_deref(), Ok(""));
-        assert_eq!(decode_text(b"k\0e\0y\0").as_deref(), Ok("key"), "without a mark");
+        assert_eq!(decode_text(b"k\0e\0y\0").as_deref(), Ok("key"), "without a byte order mark");
         assert_eq!(decode_text(b"\0k\0e\0y").as_deref(), Ok("key"));
     }
 
     #[test]
-    fn what_is_no_text_is_told_apart() {
+    fn reports_each_kind_of_invalid_encoding() {
         for (bytes, error) in [
             (&b"ab\xff"[..], EncodingError::Utf8(2)),
             (b"\xff\xfea", EncodingError::Utf16),

@@ -73,7 +73,7 @@ fn literal(expr: &Expr, literal: &Literal) -> Result<Value, Failure> {
 }
 
 fn number(expr: &Expr, value: Option<Number>) -> Result<Value, Failure> {
-    value.map(Value::Number).ok_or_else(|| fail_on(expr, "is out of the range of numbers"))
+    value.map(Value::Number).ok_or_else(|| fail_on(expr, "is out of range for a number"))
 }
 
 /// Converts bytes to a string value if they are valid UTF-8.

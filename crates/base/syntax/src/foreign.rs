@@ -39,13 +39,14 @@ impl Foreign {
     /// Returns the error message.
     pub const fn message(self) -> &'static str {
         match self {
-            Self::Binary => "this is no text file; a configuration in Alloy's syntax is expected",
-            Self::Html => "this looks like HTML or XML; Alloy's syntax is expected",
-            Self::Json => "this looks like JSON; Alloy's syntax is expected",
-            Self::Toml => "this looks like TOML or an INI file; Alloy's syntax is expected",
-            Self::Yaml => "this looks like YAML; Alloy's syntax is expected",
+            Self::Binary => "the file is binary; expected a configuration in Alloy syntax",
+            Self::Html => "the file looks like HTML or XML; expected Alloy syntax",
+            Self::Json => "the file looks like JSON; expected Alloy syntax",
+            Self::Toml => "the file looks like TOML or INI; expected Alloy syntax",
+            Self::Yaml => "the file looks like YAML; expected Alloy syntax",
             Self::Hcl => {
-                "this looks like HCL, as Terraform has it; in Alloy's syntax, which is expected, a block has one label at most"
+                "the file looks like Terraform HCL; expected Alloy syntax, in which a block has at most \
+                 one label"
             }
         }
     }
@@ -102,7 +103,7 @@ mod tests {
     use super::Foreign;
 
     #[test]
-    fn files_of_other_kinds_are_recognised_by_their_beginning() {
+    fn detects_format_from_first_lines() {
         for (text, kind) in [
             ("# Ansible\n---\nglobal:\n  scrape_interval: 15s\n", Foreign::Yaml),
             ("- job_name: a\n", Foreign::Yaml),
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_with_errors_is_still_one() {
+    fn invalid_configuration_is_not_a_foreign_format() {
         for text in [
             "",
             "prometheus.scrape \"a\" {\n  targets = [\n}",
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn yaml_comes_with_the_way_to_convert_it() {
+    fn yaml_help_suggests_convert_command() {
         let help = |text| Foreign::Yaml.help(text).unwrap_or_default();
         assert!(help("global:\nscrape_configs:\n").contains("--source-format=prometheus"));
         assert!(help("server:\nmetrics:\n  global:\n").contains("--source-format=static"));

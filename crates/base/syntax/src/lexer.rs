@@ -197,8 +197,7 @@ impl<'a> Lexer<'a> {
         let hash = self.peek() == Some('#');
         let length = self.rest().find('\n').unwrap_or(self.rest().len());
         let text = self.rest().get(..length).unwrap_or_default().trim_end_matches('\r');
-        let portable =
-            text.strip_prefix('#').map(|text| format!("write //{text}, which Alloy understands as well"));
+        let portable = text.strip_prefix('#').map(|text| format!("use //{text}, which Alloy also accepts"));
         self.bump_to(self.offset + text.len());
         if hash {
             let span = Span::new(start, self.position());

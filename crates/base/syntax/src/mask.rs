@@ -359,7 +359,7 @@ mod tests {
     use super::{masked, redact_urls, redacted, without_headers, without_passwords};
 
     #[test]
-    fn values_of_headers_are_hidden_on_all_lines() {
+    fn masks_header_values_on_all_lines() {
         let text =
             "a {\n\theaders = {\n\t\t\"X-Key\" = \"éa\",\n\t\ty = [\"b\", env(\"C\")],\n\t}\n\tn = \"d\"\n}";
         let shown =
@@ -372,13 +372,13 @@ mod tests {
     }
 
     #[test]
-    fn keys_among_parameters_are_hidden() {
+    fn masks_secret_params() {
         let text = "params = {\nkey = [\"ab\"],\nmodule = [\"m\"],\n}\nkey = \"env\"";
         assert_eq!(without_headers(text), text.replace("ab", "xx"));
     }
 
     #[test]
-    fn secrets_are_hidden_and_columns_stay() {
+    fn masking_preserves_columns() {
         for (line, shown) in [
             ("\tpassword = \"hunter2\"", "\tpassword = \"xxxxxxx\""),
             ("\trouting_key = \"traceID\"", "\trouting_key = \"traceID\""),
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn places_in_a_whole_text_stay() {
+    fn redaction_preserves_byte_offsets() {
         let text = "password = \"größe\"\nurl = \"http://a\"";
         assert_eq!(redacted(text, &[]), "password = \"xxxxxxx\"\nurl = \"http://a\"");
         assert_eq!(without_passwords("http://me:hunter2@es:9200"), "http://me:xxxxxxx@es:9200");
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_secret_is_shown() {
+    fn non_secret_values_are_not_masked() {
         for line in [
             "bearer_token_file = \"/var/run/token\"",
             "password = local.file.x.content",

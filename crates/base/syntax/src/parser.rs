@@ -52,7 +52,7 @@ fn with_lone_returns(file: Arc<str>, source: &str) -> (File, Diagnostics) {
     let warning = Diagnostic::warning(
         &file,
         Span::default(),
-        "the lines end with a carriage return alone, which Alloy does not take for a line end",
+        "lines end with a bare carriage return, which Alloy does not treat as a line ending",
     );
     diagnostics.push(warning.with_help(Some("save the file with line feeds (LF, as on Linux)")));
     (parsed, diagnostics)

@@ -36,7 +36,7 @@ pub(crate) fn too_long(file: &Arc<str>, length: usize) -> Result<(), Diagnostics
     if length <= MAX_SOURCE_BYTES {
         return Ok(());
     }
-    let message = format!("the file has {length} bytes; at most {MAX_SOURCE_BYTES} are read");
+    let message = format!("the file is {length} bytes, which exceeds the limit of {MAX_SOURCE_BYTES}");
     Err(Diagnostic::error(file, Span::default(), message).into())
 }
 

@@ -48,7 +48,7 @@ mod tests {
     use super::{did_you_mean, distance, nearest};
 
     #[test]
-    fn letters_added_dropped_replaced_or_swapped_count_once_each() {
+    fn each_edit_or_transposition_counts_once() {
         for (a, b, expected) in [
             ("", "", 0),
             ("abc", "abc", 0),
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_near_is_suggested() {
+    fn suggests_only_similar_names() {
         let known = ["scrape_interval", "scrape_timeout", "job"];
         assert_eq!(
             did_you_mean("scrape_intervall", known).as_deref(),
@@ -77,12 +77,12 @@ mod tests {
         assert_eq!(
             nearest(pairs("local.fil")).as_deref(),
             Some("did you mean `local.fild`?"),
-            "ties go by the alphabet"
+            "ties are broken alphabetically"
         );
         assert_eq!(
             nearest(pairs("local.file")).as_deref(),
             Some("did you mean `local.fild`?"),
-            "the name itself is no suggestion"
+            "the name itself is not suggested"
         );
         assert_eq!(did_you_mean(&"j".repeat(10_000), known), None);
     }

@@ -49,10 +49,10 @@ pub(crate) fn with_options<T: DeserializeOwned>(
 fn described(error: &Error) -> String {
     let what = match error.without_snippet() {
         Error::DuplicateMappingKey { key: Some(key), .. } => {
-            format!("the key {key} is there twice; leave one out")
+            format!("duplicate key {key}; remove one of them")
         }
-        Error::DuplicateMappingKey { key: None, .. } => "a key is there twice; leave one out".to_owned(),
-        Error::NullIntoString { .. } => "a text is missing; write one, or \"\"".to_owned(),
+        Error::DuplicateMappingKey { key: None, .. } => "duplicate key; remove one of them".to_owned(),
+        Error::NullIntoString { .. } => "missing string value; use \"\" for an empty string".to_owned(),
         Error::Unexpected { expected, .. } => format!("expected {expected}"),
         other => return one_line(&other.render_with_formatter(&UserMessageFormatter)),
     };
@@ -75,7 +75,7 @@ mod tests {
     type Map = BTreeMap<String, String>;
 
     #[test]
-    fn the_first_document_counts_whatever_follows() {
+    fn reads_only_the_first_document() {
         let first = |text| from_yaml::<Map>(text).unwrap().map(|map| map["a"].clone());
         assert_eq!(first("a: b\n---\na: [").as_deref(), Some("b"));
         assert_eq!(first("---\n# Note.\na: b\n...\n").as_deref(), Some("b"));
@@ -83,10 +83,10 @@ mod tests {
     }
 
     #[test]
-    fn errors_speak_of_the_text() {
+    fn errors_report_line_and_column() {
         let error = |text| from_yaml::<Map>(text).unwrap_err();
-        assert_eq!(error("a: 1\na: 2"), "line 2, column 1: the key a is there twice; leave one out");
-        assert_eq!(error("a:"), "line 1, column 2: a text is missing; write one, or \"\"");
+        assert_eq!(error("a: 1\na: 2"), "line 2, column 1: duplicate key a; remove one of them");
+        assert_eq!(error("a:"), "line 1, column 2: missing string value; use \"\" for an empty string");
         for broken in ["a: [", "- a", "a: \"", "a: {b: c}", "a: *x"] {
             let error = error(broken);
             assert!(

@@ -44,9 +44,9 @@ impl Frames {
             }
             match self.body.frame().await {
                 None if self.unread.is_empty() => return Ok(None),
-                None => return Err("the log broke off".to_owned()),
+                None => return Err("the log stream ended in the middle of a frame".to_owned()),
                 Some(frame) => {
-                    let frame = frame.map_err(|error| format!("the log broke off: {error}"))?;
+                    let frame = frame.map_err(|error| format!("failed to read the log stream: {error}"))?;
                     if let Ok(data) = frame.into_data() {
                         self.unread.extend_from_slice(&data);
                     }
@@ -67,11 +67,11 @@ fn take(unread: &mut BytesMut, has_terminal: bool) -> Result<Vec<Piece>, String>
     }
     while let Some(head) = unread.first_chunk::<HEAD>() {
         let [stream, 0, 0, 0, length @ ..] = *head else {
-            return Err("what came is no log of a container".to_owned());
+            return Err("the response is not a container log stream".to_owned());
         };
         let length = u32::from_be_bytes(length) as usize;
         if stream > 3 || length > MAX_FRAME {
-            return Err("what came is no log of a container".to_owned());
+            return Err("the response is not a container log stream".to_owned());
         }
         if unread.len() < HEAD + length {
             break;
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_are_told_apart_wherever_they_are_cut() {
+    fn decodes_frames_split_at_any_offset() {
         let log = b"\x01\0\0\0\0\0\0\x02a\n\x02\0\0\0\0\0\0\x03bc\n";
         for cut in 0..log.len() {
             let mut unread = BytesMut::from(&log[..cut]);

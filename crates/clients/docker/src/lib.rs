@@ -49,7 +49,7 @@ impl Engine {
     /// # Errors
     /// Returns an error if the host or the client configuration is invalid.
     pub fn new(host: &str, config: &HttpClientConfig) -> Result<Self, String> {
-        let wrong = || format!("host {host:?} is none: write unix:///var/run/docker.sock or tcp://host:2375");
+        let wrong = || format!("invalid host {host:?}: use unix:///var/run/docker.sock or tcp://host:2375");
         let mut options = ClientOptions { http2: Http2Use::Never, ..ClientOptions::default() };
         let url = match host.split_once("://").ok_or_else(wrong)? {
             ("unix", path) if path.starts_with('/') => {
@@ -158,10 +158,12 @@ impl Engine {
     ) -> Result<Option<T>, String> {
         let Some(response) = self.ask(path, parameters).await? else { return Ok(None) };
         let body = timeout(PATIENCE, read_body(response, MAX_ANSWER)).await;
-        let body = body.map_err(|_| format!("{}: the answer does not end", self.host))?;
+        let body = body.map_err(|_| format!("{}: timed out reading the response", self.host))?;
         let body = body.map_err(|error| format!("{}: {error}", self.host))?;
         let answer = serde_json::from_slice(&body);
-        answer.map(Some).map_err(|error| format!("{}: the answer of {}: {error}", self.host, path.join("/")))
+        answer
+            .map(Some)
+            .map_err(|error| format!("{}: invalid response from {}: {error}", self.host, path.join("/")))
     }
 
     /// Sends a GET request. Returns `None` if the resource does not exist.
@@ -181,7 +183,7 @@ impl Engine {
         let request =
             Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| failed(&error))?;
         let response = timeout(PATIENCE, self.client.send(request)).await;
-        let response = response.map_err(|_| failed(&format!("no answer within {PATIENCE:?}")))?;
+        let response = response.map_err(|_| failed(&format!("no response within {PATIENCE:?}")))?;
         let response = response.map_err(|error| {
             let mut error = error.to_string();
             if error.contains("Permission denied") {
@@ -196,12 +198,14 @@ impl Engine {
                 let said = timeout(PATIENCE, read_body(response, 64 << 10)).await;
                 let said = said.ok().and_then(Result::ok).unwrap_or_default();
                 let said: String = String::from_utf8_lossy(&said).trim().chars().take(MAX_SHOWN).collect();
-                Err(failed(&format!("it answers {status}: {said}")))
+                Err(failed(&format!("the Docker Engine returned {status}: {said}")))
             }
         }
     }
 }
 
 fn found<T>(answer: Option<T>) -> Result<T, String> {
-    answer.ok_or_else(|| "nobody answers there who knows containers: is it a Docker Engine?".to_owned())
+    answer.ok_or_else(|| {
+        "the Docker API endpoint was not found; check that the host is a Docker Engine".to_owned()
+    })
 }

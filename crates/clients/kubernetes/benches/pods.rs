@@ -128,7 +128,8 @@ async fn main() {
     let all_cpu = cpu() - cpu_before;
     println!("{PODS} pods, {} targets after {took:?}", targets.len());
     println!(
-        "found: {found_memory:.0} MiB, {found_cpu:?} of CPU; with relabelling: {all_memory:.0} MiB, {all_cpu:?}"
+        "discovery: {found_memory:.0} MiB, {found_cpu:?} of CPU; with relabeling: {all_memory:.0} MiB, \
+         {all_cpu:?}"
     );
 
     let before = cpu();
@@ -139,11 +140,11 @@ async fn main() {
         tokio::time::sleep(Duration::from_millis(50)).await;
         finder.watched().into_iter().map(Watched::news).for_each(drop);
         let targets = finder.targets().unwrap();
-        assert_ne!(last, targets, "the changes are seen");
+        assert_ne!(last, targets, "the targets reflect the changes");
         last = targets;
     }
     println!(
-        "a minute in which {CHANGES} pods change: {:?} of CPU, {:.0} MiB",
+        "one minute with {CHANGES} pod changes: {:?} of CPU, {:.0} MiB",
         cpu() - before,
         memory() - memory_before
     );

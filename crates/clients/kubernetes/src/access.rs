@@ -51,10 +51,10 @@ impl Surroundings {
     pub fn namespace(&self) -> Result<String, String> {
         let path = self.service_account.join("namespace");
         let namespace = std::fs::read_to_string(&path).map_err(|error| {
-            format!("the pod's own namespace is not known: cannot read {}: {error}", path.display())
+            format!("cannot determine the pod's namespace: cannot read {}: {error}", path.display())
         })?;
         match namespace.trim() {
-            "" => Err(format!("the pod's own namespace is not known: {} is empty", path.display())),
+            "" => Err(format!("cannot determine the pod's namespace: {} is empty", path.display())),
             namespace => Ok(namespace.to_owned()),
         }
     }
@@ -64,7 +64,11 @@ impl Surroundings {
         let variable = |name: &str| self.environment.get(name);
         let address = variable("KUBERNETES_SERVICE_HOST").zip(variable("KUBERNETES_SERVICE_PORT"));
         let Some((host, port)) = address else {
-            return Err("this is no pod of Kubernetes: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set".to_owned());
+            return Err(
+                "not running in a Kubernetes pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are \
+                 not set"
+                    .to_owned(),
+            );
         };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let url = Url::parse(&format!("https://{host}:{port}/"))
@@ -127,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_several_kubeconfigs_the_first_counts_that_says_a_thing() {
+    fn first_kubeconfig_that_sets_a_value_wins() {
         let root = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let folder = root.path().join(name);

@@ -186,7 +186,7 @@ where
 {
     match timeout(WHOLE, read_body(response, limit)).await {
         Ok(read) => read.map_err(Refusal::new),
-        Err(_) => Err(Refusal::new(format_args!("the answer did not come to its end within {WHOLE:?}"))),
+        Err(_) => Err(Refusal::new(format_args!("timed out reading the response after {WHOLE:?}"))),
     }
 }
 
@@ -197,8 +197,7 @@ pub(crate) async fn decoded<T: DeserializeOwned>(
 ) -> Result<T, Refusal> {
     let body = whole(response, limit).await?;
     // The parse error is omitted, because it could quote secrets.
-    serde_json::from_slice(&body)
-        .map_err(|_| Refusal::new("the API server answers something else than was asked for"))
+    serde_json::from_slice(&body).map_err(|_| Refusal::new("the API server returned an unexpected response"))
 }
 
 impl Resource {
@@ -227,10 +226,10 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_stops_in_the_middle_ends() {
+    async fn stalled_response_body_times_out() {
         let begun = stream::once(async { Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"{"))) });
         let stalled = StreamBody::new(Box::pin(begun.chain(stream::pending())));
         let error = whole(Response::new(stalled), MAX_OBJECT).await.unwrap_err();
-        assert_eq!(error.message, "the answer did not come to its end within 90s");
+        assert_eq!(error.message, "timed out reading the response after 90s");
     }
 }

@@ -29,7 +29,7 @@ impl ClientArguments {
             if self.kubeconfig_file.is_empty() {
                 return Ok(());
             }
-            return Err("api_server and kubeconfig_file can't be used together".to_owned());
+            return Err("api_server and kubeconfig_file cannot be used together".to_owned());
         }
         // An explicit default value does not count as a client setting.
         let given = HttpClientConfig {
@@ -39,7 +39,7 @@ impl ClientArguments {
         if given == HttpClientConfig::default() {
             return Ok(());
         }
-        Err("arguments for the HTTP client, such as bearer_token_file, need api_server".to_owned())
+        Err("HTTP client arguments, such as bearer_token_file, require api_server".to_owned())
     }
 
     /// Returns the access method that the arguments select.

@@ -98,7 +98,9 @@ impl<O: Object> Changes<O> {
                 State::Watch(Some(lines), _) => {
                     let told = match lines.next().await {
                         Ok(line) => self.told(&line),
-                        Err(End::TooLong) => Err(Refusal::new("an object is larger than any that is stored")),
+                        Err(End::TooLong) => {
+                            Err(Refusal::new("a watch event exceeds the maximum object size"))
+                        }
                         Err(End::Over | End::Broken | End::Late) => {
                             if let State::Watch(lines, _) = &mut self.state {
                                 *lines = None;

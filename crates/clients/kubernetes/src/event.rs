@@ -39,9 +39,8 @@ enum Kind {
 impl<O> Event<O> {
     /// Parses a line, using `read` for its object. An `ERROR` event is returned as an error.
     pub fn read(line: &[u8], read: fn(&RawValue) -> Option<O>) -> Result<Self, Refusal> {
-        let Line { kind, object } = serde_json::from_slice(line).map_err(|error| {
-            Refusal::new(format_args!("a watch tells something that is no event: {error}"))
-        })?;
+        let Line { kind, object } = serde_json::from_slice(line)
+            .map_err(|error| Refusal::new(format_args!("invalid watch event: {error}")))?;
         let meta = || Any::of(object).metadata;
         Ok(match kind {
             Kind::Added | Kind::Modified => read(object).map_or(Self::Unreadable, Self::Put),

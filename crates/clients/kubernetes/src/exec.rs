@@ -82,7 +82,7 @@ impl Plugin {
         cluster: impl FnOnce() -> Result<Value, String>,
     ) -> Result<Self, String> {
         if self.command.as_os_str().is_empty() {
-            return Err("its user's exec names no command".to_owned());
+            return Err("the user's exec entry has no command".to_owned());
         }
         if self.command.components().count() > 1 {
             self.command = folder.join(&self.command);
@@ -97,14 +97,16 @@ impl Plugin {
     pub async fn credentials(&self) -> Result<Credentials, String> {
         let name = self.command.display();
         let output = tokio::time::timeout(PATIENCE, self.run()).await;
-        let output = output.unwrap_or_else(|_| Err(format!("it has not ended within {PATIENCE:?}")));
-        let output = output.map_err(|error| format!("the kubeconfig's program {name}: {error}"))?;
+        let output = output.unwrap_or_else(|_| Err(format!("did not finish within {PATIENCE:?}")));
+        let output = output.map_err(|error| format!("kubeconfig credential plugin {name}: {error}"))?;
         // The output is secret, and a parse error could quote it.
         let answer: Answer = serde_json::from_slice(&output)
-            .map_err(|_| format!("the kubeconfig's program {name} answers no ExecCredential"))?;
+            .map_err(|_| format!("kubeconfig credential plugin {name} did not return an ExecCredential"))?;
         let Status { token, client_certificate_data, client_key_data, expiration_timestamp } = answer.status;
         if token.is_empty() && client_certificate_data.is_empty() {
-            return Err(format!("the kubeconfig's program {name} gives neither a token nor a certificate"));
+            return Err(format!(
+                "kubeconfig credential plugin {name} returned neither a token nor a certificate"
+            ));
         }
         let expires = expiration_timestamp.and_then(|time| time.parse::<Timestamp>().ok());
         Ok(Credentials {

@@ -109,16 +109,16 @@ pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
 fn parsed(path: &Path) -> Result<Kubeconfig, String> {
     let found = std::fs::metadata(path).map_err(|error| error.to_string())?;
     if found.len() > MAX_FILE {
-        return Err(format!("it is larger than {MAX_FILE} bytes: is this the right file?"));
+        return Err(format!("the file is larger than {MAX_FILE} bytes; check the path"));
     }
     let content = std::fs::read(path).map_err(|error| error.to_string())?;
-    let text = syntax::decode_text(&content).map_err(|error| format!("it {error}"))?;
+    let text = syntax::decode_text(&content).map_err(|error| format!("the file {error}"))?;
     if text.trim().is_empty() {
         return Ok(Kubeconfig::default());
     }
     let file: Kubeconfig = serde_saphyr::from_str(&text).map_err(|error| match error.location() {
-        Some(at) => format!("it is no kubeconfig (line {})", at.line()),
-        None => "it is no kubeconfig".to_owned(),
+        Some(at) => format!("invalid kubeconfig (line {})", at.line()),
+        None => "invalid kubeconfig".to_owned(),
     })?;
     Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file })
 }
@@ -126,30 +126,31 @@ fn parsed(path: &Path) -> Result<Kubeconfig, String> {
 fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
     let current = files.iter().map(|file| file.current_context.as_str()).find(|name| !name.is_empty());
     let (context, _) = named(files, |file| file.contexts.as_deref(), current.unwrap_or_default())
-        .ok_or("it has no context of the name that current-context says")?;
+        .ok_or("the context named by current-context was not found")?;
     let (cluster, of_cluster) = named(files, |file| file.clusters.as_deref(), &context.cluster)
-        .ok_or("it has no cluster of the name that the current context says")?;
+        .ok_or("the cluster of the current context was not found")?;
     let nobody = Identity::default();
     let (identity, of_user) = match context.user.as_str() {
         "" => (&nobody, of_cluster),
         name => named(files, |file| file.users.as_deref(), name)
-            .ok_or("it has no user of the name that the current context says")?,
+            .ok_or("the user of the current context was not found")?,
     };
     if identity.auth_provider.is_some() {
         return Err(
-            "its user has an auth-provider, which Kubernetes has given up; let its cloud's tool write the user anew, with exec"
+            "the user has an auth-provider, which Kubernetes no longer supports; regenerate the user with \
+             the cloud provider's tool so that it uses exec"
                 .to_owned(),
         );
     }
     if identity.as_user_extra.is_some() {
         return Err(
-            "its user has as-user-extra, which can't be sent; leave it out, or use an account of its own"
+            "the user has as-user-extra, which is not supported; remove it, or use a dedicated account"
                 .to_owned(),
         );
     }
-    let url = Url::parse(&cluster.server).map_err(|error| format!("its cluster's server: {error}"))?;
+    let url = Url::parse(&cluster.server).map_err(|error| format!("invalid cluster server: {error}"))?;
     if !matches!(url.scheme(), "https" | "http") || url.host_str().is_none() {
-        return Err("its cluster's server is no http or https URL".to_owned());
+        return Err("the cluster server must be an http or https URL".to_owned());
     }
     // client-go runs no plugin for a user with static credentials (`UpdateTransportConfig` in `auth/exec`).
     let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
@@ -168,7 +169,7 @@ impl Cluster {
             ("", "") => String::new(),
             ("", file) => STANDARD.encode(
                 std::fs::read(folder.join(file))
-                    .map_err(|error| format!("its cluster's certificate-authority: {error}"))?,
+                    .map_err(|error| format!("cannot read the cluster's certificate-authority: {error}"))?,
             ),
             (data, _) => data.to_owned(),
         };
@@ -232,7 +233,7 @@ fn client(
     // As client-go does.
     config.proxy.proxy_from_environment = cluster.proxy_url.is_empty();
     config.proxy.proxy_url =
-        cluster.proxy_url.parse().map_err(|error| format!("its cluster's proxy-url {error}"))?;
+        cluster.proxy_url.parse().map_err(|error| format!("the cluster's proxy-url {error}"))?;
     let acts_as = [
         ("Impersonate-User", std::slice::from_ref(&user.acts_as)),
         ("Impersonate-Uid", std::slice::from_ref(&user.as_uid)),
@@ -252,6 +253,6 @@ fn client(
 }
 
 fn decoded(field: &str, data: &str) -> Result<String, String> {
-    let bytes = STANDARD.decode(data.trim()).map_err(|_| format!("its {field} is not base64"))?;
-    String::from_utf8(bytes).map_err(|_| format!("its {field} is not PEM text"))
+    let bytes = STANDARD.decode(data.trim()).map_err(|_| format!("{field} is not valid base64"))?;
+    String::from_utf8(bytes).map_err(|_| format!("{field} is not PEM text"))
 }

@@ -53,25 +53,26 @@ impl News {
             let waited = self.began.filter(|_| !self.is_complete)?.elapsed();
             let seconds = waited.as_secs();
             return (waited >= FIRST_PATIENCE).then(|| {
-                format!("the API server has not told all {plural} for {seconds} s; check that it answers")
+                format!(
+                    "the initial list of {plural} has not completed after {seconds} s; check that the API \
+                     server is responding"
+                )
             });
         };
         let place = match &*self.namespace {
             "" => "in all namespaces".to_owned(),
-            namespace => format!("in the namespace {namespace}"),
+            namespace => format!("in namespace {namespace}"),
         };
         let remedy = match refusal.status {
             Some(404) if self.resource.is_custom() => return None,
-            Some(404) => "; check that the address is that of a Kubernetes API server".to_owned(),
-            Some(401) => {
-                "; renew the credentials: the service account's token, or the kubeconfig's user".to_owned()
-            }
+            Some(404) => "; check that the address points to a Kubernetes API server".to_owned(),
+            Some(401) => "; renew the service account token or the kubeconfig credentials".to_owned(),
             Some(403) => format!("; {}", right(self.resource, &self.namespace, &["list", "watch"])),
             Some(429) if since.elapsed() < THROTTLING_GRACE => return None,
             _ if since.elapsed() < PATIENCE && self.is_complete => return None,
             _ => String::new(),
         };
-        Some(format!("can't watch {plural} {place}: {refusal}{remedy}"))
+        Some(format!("cannot watch {plural} {place}: {refusal}{remedy}"))
     }
 
     /// Reports a custom resource that is not installed, which may be intended.

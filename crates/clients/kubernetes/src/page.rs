@@ -66,9 +66,9 @@ impl Query {
         let response = self.ask(api, resource, parameters, "PartialObjectMetadataList").await?;
         let body = whole(response, MAX_PAGE)
             .await
-            .map_err(|error| Refusal::new(format_args!("the list of {}: {error}", resource.plural)))?;
+            .map_err(|error| Refusal::new(format_args!("failed to list {}: {error}", resource.plural)))?;
         let list: List<'_> = serde_json::from_slice(&body)
-            .map_err(|_| Refusal::new(format_args!("the answer is no list of {}", resource.plural)))?;
+            .map_err(|_| Refusal::new(format_args!("the response is not a list of {}", resource.plural)))?;
         Ok(Page {
             objects: list.items.unwrap_or_default().into_iter().filter_map(read).collect(),
             next: list.metadata.next,

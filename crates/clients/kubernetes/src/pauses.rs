@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_and_end_with_peace() {
+    fn backoff_resets_after_stable_period() {
         let mut pauses = Pauses::default();
         let long: Duration = (0..50).map(|_| pauses.next(Duration::ZERO)).sum();
         assert!(long > Duration::from_secs(200) && long < LONGEST * 50, "{long:?}");
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_say_how_long() {
+    fn delay_depends_on_status_and_retry_after() {
         let refusal =
             |status, retry_after| Refusal { status: Some(status), retry_after, ..Refusal::default() };
         let after = |refusal: &Refusal| Pauses::default().after(refusal, Duration::ZERO);

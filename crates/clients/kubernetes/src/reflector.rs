@@ -128,7 +128,7 @@ impl Reflector {
             // list request, as client-go does.
             self.in_pages = true;
             followed?;
-            return Err(Refusal::new("the watch ended before the first set was complete"));
+            return Err(Refusal::new("the watch ended before the initial list was complete"));
         }
         followed
     }
@@ -148,7 +148,7 @@ impl Reflector {
                     }
                 }
                 Err(End::TooLong) => {
-                    break Refusal::new("an object is larger than any that an API server can store");
+                    break Refusal::new("a watch event exceeds the maximum object size");
                 }
                 Err(end) => {
                     let is_over = u32::from(matches!(end, End::Over));
@@ -193,7 +193,7 @@ impl Reflector {
                 if let Some(objects) = begun.take() {
                     if meta.annotations.get("k8s.io/initial-events-end") != Some("true") {
                         return Err(Refusal::new(
-                            "the API server does not say when the first set is complete",
+                            "the API server did not mark the end of the initial events",
                         ));
                     }
                     self.publish(objects);
@@ -286,7 +286,7 @@ impl Reflector {
     }
 
     fn refused(&self, refusal: Refusal) {
-        tracing::debug!(resource = self.kind.resource.plural, error = %refusal, "a watch of Kubernetes failed");
+        tracing::debug!(resource = self.kind.resource.plural, error = %refusal, "Kubernetes watch failed");
         self.published.send_modify(|published| {
             published.failures += 1;
             let since = published.trouble.take().map_or_else(Instant::now, |(since, _)| since);

@@ -59,7 +59,7 @@ pub fn right(resource: Resource, namespace: &str, verbs: &[&str]) -> String {
     let Resource { group, plural, .. } = resource;
     let role = match namespace {
         "" => "ClusterRole".to_owned(),
-        namespace => format!("Role in the namespace {namespace}"),
+        namespace => format!("Role in namespace {namespace}"),
     };
     format!(
         "bind the account to a {role} with the rule apiGroups: [{group:?}], resources: [{plural:?}], verbs: {verbs:?}"
@@ -90,7 +90,7 @@ impl Status {
         let said: String = self.message.chars().filter(|c| !c.is_control()).take(MAX_SHOWN).collect();
         let reason =
             StatusCode::from_u16(code).ok().and_then(|code| code.canonical_reason()).unwrap_or_default();
-        let message = format!("the API server answers {code} {reason}");
+        let message = format!("the API server returned {code} {reason}");
         let message = if said.is_empty() { message } else { format!("{message}: {said}") };
         Refusal { status: Some(code), ..Refusal::new(message) }
     }

@@ -46,12 +46,14 @@ impl Requirement {
             ("Exists", []) => Test::Exists,
             ("DoesNotExist", []) => Test::Absent,
             ("Exists" | "DoesNotExist", _) => {
-                return Err(format!("{operator} for the label {key} takes no values"));
+                return Err(format!("operator {operator} for label {key} does not accept values"));
             }
-            ("In" | "NotIn", []) => return Err(format!("{operator} for the label {key} needs values")),
+            ("In" | "NotIn", []) => {
+                return Err(format!("operator {operator} for label {key} requires values"));
+            }
             ("In", values) => Test::In(values.to_vec()),
             ("NotIn", values) => Test::NotIn(values.to_vec()),
-            _ => return Err(format!("the operator {operator:?} is none of In, NotIn, Exists, DoesNotExist")),
+            _ => return Err(format!("operator {operator:?} must be one of In, NotIn, Exists, DoesNotExist")),
         };
         Ok(Self { key: key.to_owned(), test })
     }
@@ -128,7 +130,9 @@ impl<'a> Text<'a> {
             match self.word() {
                 "in" => Test::In(self.values()?),
                 "notin" => Test::NotIn(self.values()?),
-                other => return Err(format!("{key} is followed by {other:?}; write =, !=, in or notin")),
+                other => {
+                    return Err(format!("unexpected {other:?} after {key}; expected =, !=, in or notin"));
+                }
             }
         };
         Ok(Requirement { key, test })
@@ -143,7 +147,7 @@ impl<'a> Text<'a> {
     }
 
     fn expect(&mut self, sign: &str) -> Result<(), String> {
-        if self.take(sign) { Ok(()) } else { Err(format!("{sign:?} is missing before {:?}", self.0)) }
+        if self.take(sign) { Ok(()) } else { Err(format!("expected {sign:?} before {:?}", self.0)) }
     }
 
     fn word(&mut self) -> &'a str {
@@ -165,9 +169,9 @@ impl<'a> Text<'a> {
             return Ok(key.to_owned());
         }
         Err(if key.is_empty() {
-            format!("a label's name is missing before {:?}", self.0)
+            format!("expected a label name before {:?}", self.0)
         } else {
-            format!("{key:?} is no name of a label")
+            format!("{key:?} is not a valid label name")
         })
     }
 
@@ -176,13 +180,13 @@ impl<'a> Text<'a> {
         if is_name(value) {
             Ok(value.to_owned())
         } else {
-            Err(format!("{value:?} is no value that a label can have"))
+            Err(format!("{value:?} is not a valid label value"))
         }
     }
 
     fn number(&mut self) -> Result<i64, String> {
         let value = self.word();
-        value.parse().map_err(|_| format!("{value:?} is no whole number"))
+        value.parse().map_err(|_| format!("{value:?} is not an integer"))
     }
 
     fn values(&mut self) -> Result<Vec<String>, String> {
@@ -213,7 +217,7 @@ pub fn check_fields(selector: &str) -> Result<(), String> {
     let escaped = selector.replace("\\\\", "").replace("\\,", "").replace("\\=", "");
     match escaped.split(',').find(|part| !part.trim().is_empty() && !part.contains('=')) {
         None => Ok(()),
-        Some(part) => Err(format!("{part:?} is no comparison; write field=value or field!=value")),
+        Some(part) => Err(format!("{part:?} is not a comparison; use field=value or field!=value")),
     }
 }
 
@@ -227,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn selectors_choose_as_kubectl_does() {
+    fn selectors_match_like_kubectl() {
         let labels = [("app", "a"), ("empty", ""), ("example.com/tier", "x"), ("n", "7")];
         for selector in [
             "",
@@ -255,18 +259,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_selector_is_refused_by_its_part() {
+    fn syntax_errors_name_invalid_part() {
         for (selector, part) in [
-            ("app=a b", "\",\" is missing before \"b\""),
+            ("app=a b", "expected \",\" before \"b\""),
             ("app is a", "\"is\""),
-            ("app in a", "\"(\" is missing"),
-            ("app in (a", "\")\" is missing"),
-            ("=a", "name is missing"),
-            ("app=a,", "name is missing"),
-            ("-x=a", "\"-x\" is no name"),
-            ("a/b/c", "\"a/b/c\" is no name"),
-            ("app=ä", "\"ä\" is no value"),
-            ("n>x", "\"x\" is no whole number"),
+            ("app in a", "expected \"(\""),
+            ("app in (a", "expected \")\""),
+            ("=a", "expected a label name"),
+            ("app=a,", "expected a label name"),
+            ("-x=a", "\"-x\" is not a valid label name"),
+            ("a/b/c", "\"a/b/c\" is not a valid label name"),
+            ("app=ä", "\"ä\" is not a valid label value"),
+            ("n>x", "\"x\" is not an integer"),
         ] {
             let error = parse(selector).unwrap_err();
             assert!(error.contains(part), "{selector:?}: {error}");
@@ -274,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_compared() {
+    fn field_selectors_must_be_comparisons() {
         for selector in ["", "spec.nodeName=a", "a!=b,c==d", "a=b\\,c"] {
             assert_eq!(check_fields(selector), Ok(()), "{selector}");
         }

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_reports_creation_change_and_deletion() {
+    async fn watch_reports_creation_update_and_deletion() {
         let kinds = [
             (Holder::Secret, "Secret", "secrets", ["eA==", "eQ=="]),
             (Holder::ConfigMap, "ConfigMap", "configmaps", ["x", "y"]),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_the_verb_watch_it_polls_and_does_not_report_transient_errors() {
+    async fn polls_without_watch_permission_and_hides_transient_errors() {
         let reads = AtomicU16::new(0);
         let server = Server::start(move |request| {
             if request.uri().query().is_some() {

@@ -87,7 +87,11 @@ pub fn written(field: &str, rules: &[Relabeling]) -> Result<Vec<Config>, String>
     let is_part = |character: char| character.is_ascii_alphanumeric() || "_${}".contains(character);
     let wrong = rules.iter().position(|rule| !rule.target_label.chars().all(is_part));
     if let Some(at) = wrong {
-        return Err(format!("{field}: rule {}: {:?} is no name of a label", at + 1, rules[at].target_label));
+        return Err(format!(
+            "{field}: rule {}: {:?} is not a valid label name",
+            at + 1,
+            rules[at].target_label
+        ));
     }
     match Rules::with_names(rules.clone(), NameScheme::Legacy) {
         Ok(_) => Ok(rules),

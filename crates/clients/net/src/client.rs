@@ -35,8 +35,13 @@ use http_body::Body as _;
 use http_body_util::Full;
 
 use crate::auth::credentials::{Credentials, basic};
+use crate::config::{CloudAuthConfig, HttpClientConfig};
+use crate::environment::Environment;
+use crate::error::{ConfigError, Error, Step, StepError};
+use crate::tls::TlsSource;
+use crate::url::decoded;
 use body::drain;
-use connect::{Connector};
+use connect::Connector;
 use connection::AnswerBody;
 use liveness::Liveness;
 use own::InternalAddress;
@@ -45,11 +50,6 @@ use proxy::{Kind, Proxy};
 use redirect::{MAX_REQUESTS, Redirect};
 use resolve::Resolver;
 use stream::Open;
-use crate::config::{CloudAuthConfig, HttpClientConfig};
-use crate::environment::Environment;
-use crate::error::{ConfigError, Error, Step, StepError};
-use crate::tls::TlsSource;
-use crate::url::decoded;
 
 /// The default scope of Google tokens. As in Prometheus, it allows writing to Cloud Monitoring.
 pub(crate) const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
@@ -227,7 +227,7 @@ impl Client {
                 None => self.0.follow(request).await,
                 Some(timeout) => {
                     tokio::time::timeout(timeout, self.0.follow(request)).await.unwrap_or_else(|_| {
-                        let error = format!("no answer within {timeout:?}");
+                        let error = format!("no response within {timeout:?}");
                         Err(StepError::new(Step::Timeout, error).at(&uri))
                     })
                 }
@@ -258,7 +258,10 @@ impl Inner {
             // it.
             let own = self.connector.0.internal.as_ref();
             if own.is_some_and(|own| own.is_at(&next.uri) && !own.is_at(&visited[0])) {
-                let error = StepError::new(Step::Redirect, "it leads to the collector itself");
+                let error = StepError::new(
+                    Step::Redirect,
+                    "redirects to the collector's internal address are not allowed",
+                );
                 return Err(error.at(&parts.uri));
             }
             if visited.len() >= MAX_REQUESTS {
@@ -338,7 +341,7 @@ impl Inner {
 }
 
 fn too_many(visited: &[Uri], next: &Redirect) -> StepError {
-    let circle = if visited.contains(&next.uri) { ", which lead in a circle" } else { "" };
+    let circle = if visited.contains(&next.uri) { " (redirect loop)" } else { "" };
     StepError::new(Step::Redirect, format!("stopped after {MAX_REQUESTS} redirects{circle}"))
 }
 
@@ -351,7 +354,7 @@ fn take_userinfo(parts: &mut Parts) -> Result<Option<HeaderValue>, StepError> {
     };
     let (user, password) = userinfo.split_once(':').unwrap_or((userinfo, ""));
     let header = basic(&decoded(user), &decoded(password));
-    let broken = || StepError::new(Step::Request, "the URL's userinfo cannot be read");
+    let broken = || StepError::new(Step::Request, "invalid userinfo in the URL");
     let mut uri = parts.uri.clone().into_parts();
     uri.authority = Some(host.parse::<Authority>().map_err(|_| broken())?);
     parts.uri = Uri::from_parts(uri).map_err(|_| broken())?;

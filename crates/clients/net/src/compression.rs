@@ -109,7 +109,7 @@ pub enum DecodeError {
     #[error("{0}: unexpected end of the body")]
     Truncated(Encoding),
     /// Decoding would exceed the memory limit, as with a zstd window above 8 MiB (RFC 9659).
-    #[error("{0}: decoding it would take more memory than it may")]
+    #[error("{0}: decoding would exceed the memory limit")]
     Memory(Encoding),
 }
 

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_shown_without_userinfo_and_query() {
+    fn redacted_url_omits_userinfo_and_query() {
         let uri: Uri = "https://me:hunter2@h:1/p?token=hunter2".parse().unwrap();
         assert_eq!(shown(&uri), "https://h:1/p?…");
         let error = StepError::new(Step::Connect, "refused").at(&uri);

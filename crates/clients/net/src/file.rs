@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_read_again_when_its_file_is_replaced_or_rewritten() {
+    fn secret_is_reread_when_file_changes() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         let file = SecretFile::new(path.to_str().unwrap());
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_the_same_however_it_was_saved() {
+    fn secret_is_independent_of_text_encoding() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         let utf16 = "\u{feff}s3cret\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_file_is_not_read_into_memory() {
+    fn rejects_oversized_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("big");
         File::create(&path).unwrap().set_len(MAX_FILE + 1).unwrap();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_credential_file_is_logged_once_per_version() {
+    fn empty_credential_file_is_logged_once_per_version() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         let warnings = std::sync::Arc::default();

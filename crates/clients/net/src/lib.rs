@@ -21,7 +21,7 @@ pub mod grpc;
 pub mod server;
 #[cfg(test)]
 #[path = "../tests/it/support/mod.rs"]
-#[allow(dead_code, reason = "unit tests use a part")]
+#[allow(dead_code, reason = "unit tests use only some helpers")]
 mod support;
 mod tls;
 mod url;

@@ -154,7 +154,10 @@ impl TlsSource {
             &config.key_file,
         )?;
         let Some(key) = key else {
-            return Err(ConfigError::new("tls_config.key_pem", "is missing though there is a certificate"));
+            return Err(ConfigError::new(
+                "tls_config.key_pem",
+                "is required when a certificate is configured",
+            ));
         };
         Ok(builder.with_client_cert_resolver(chain.identity(&key)?))
     }

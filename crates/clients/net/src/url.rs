@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_spelling_stays_and_the_password_is_hidden() {
+    fn display_preserves_text_and_hides_password() {
         let plain: HttpUrl = "http://example.org".parse().unwrap();
         assert_eq!(
             (plain.as_written(), plain.to_string().as_str()),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn other_schemes_and_relative_urls_are_refused_without_repeating_them() {
+    fn rejects_invalid_urls_without_echoing_them() {
         for (text, part) in [
             ("ftp://u:hunter2@h", "scheme \"ftp\"; only http and https"),
             ("hunter2", "is not a URL"),
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_without_a_scheme_speaks_http() {
+    fn proxy_scheme_defaults_to_http() {
         for (text, url) in [
             ("proxy:3128", "http://proxy:3128/"),
             ("10.0.0.1:3128", "http://10.0.0.1:3128/"),
@@ -236,14 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn userinfo_is_decoded_as_it_is_meant() {
+    fn decodes_userinfo() {
         for (text, expected) in [("p%40ss+", "p@ss+"), ("a&b=c", "a&b=c"), ("", ""), ("%C3%A9", "é")] {
             assert_eq!(decoded(text), expected);
         }
     }
 
     #[test]
-    fn tokens_are_redacted_in_output_and_kept_in_the_value() {
+    fn tokens_are_redacted_in_output_but_not_in_value() {
         use syntax::{ToValue as _, Value};
         for (text, shown) in [
             ("http://h/write?token=hunter2&db=a", "http://h/write?token=xxxxx&db=a"),

@@ -9,12 +9,12 @@ pub type Node<'a> = roxmltree::Node<'a, 'a>;
 
 /// Converts a response body to a UTF-8 string.
 pub fn text(body: &[u8]) -> Result<String, String> {
-    str::from_utf8(body).map(str::to_owned).map_err(|_| "the answer is not UTF-8".to_owned())
+    str::from_utf8(body).map(str::to_owned).map_err(|_| "the response is not valid UTF-8".to_owned())
 }
 
 /// Parses an XML document.
 pub fn read(text: &str) -> Result<Document<'_>, String> {
-    Document::parse(text.trim_start()).map_err(|error| format!("the answer is no XML: {error}"))
+    Document::parse(text.trim_start()).map_err(|error| format!("the response is not valid XML: {error}"))
 }
 
 /// The element at a path.

@@ -139,7 +139,7 @@ pub enum ConfigError {
     Zero(&'static str),
     #[error("{low} ({low_value}) must not be greater than {high} ({high_value})")]
     Order { low: &'static str, low_value: String, high: &'static str, high_value: String },
-    #[error("the disk queue needs at least {MIN_DISK_BYTES} bytes, not {0}")]
+    #[error("the disk queue size must be at least {MIN_DISK_BYTES} bytes, got {0}")]
     DiskTooSmall(u64),
 }
 
@@ -208,12 +208,12 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_valid() {
+    fn defaults_are_valid() {
         assert_eq!(config(|_| {}).validate(), Ok(()));
     }
 
     #[test]
-    fn impossible_values_are_named() {
+    fn validation_errors_name_the_invalid_argument() {
         let error = |change: fn(&mut Config)| config(change).validate().unwrap_err().to_string();
         assert_eq!(error(|config| config.queue.capacity = 0), "capacity must be greater than zero");
         assert_eq!(
@@ -230,6 +230,6 @@ mod tests {
         );
         let disk = DiskConfig { directory: "/x".into(), max_bytes: Some(5), fsync: false };
         let small = config(|config| config.buffer.disk = Some(disk.clone())).validate().unwrap_err();
-        assert_eq!(small.to_string(), "the disk queue needs at least 1048576 bytes, not 5");
+        assert_eq!(small.to_string(), "the disk queue size must be at least 1048576 bytes, got 5");
     }
 }

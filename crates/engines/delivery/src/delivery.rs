@@ -62,7 +62,8 @@ pub enum StartError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The directory of the disk queue is unusable.
-    #[error("can't use {} for the disk queue: {source}; it must be writable and belong to this endpoint alone", directory.display())]
+    #[error("cannot use {} for the disk queue: {source}; the directory must be writable and exclusive to this \
+         endpoint", directory.display())]
     Disk {
         /// The queue directory.
         directory: PathBuf,
@@ -215,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_is_shown_without_credentials() {
+    fn url_credentials_are_removed() {
         assert_eq!(
             without_credentials("http://user:secret@host:9/api/v1/push?a=b"),
             "http://host:9/api/v1/push?a=b"

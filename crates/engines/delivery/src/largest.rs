@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_expires() {
+    fn limit_expires() {
         let largest = Largest::default();
         let now = Instant::now();
         largest.lower(2 * MIB, usize::MAX, now);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn one_huge_row_does_not_leave_a_tiny_limit() {
+    fn oversized_row_does_not_leave_tiny_limit() {
         let largest = Largest::default();
         let now = Instant::now();
         (0..20).for_each(|_| _ = largest.lower(4 * MIB, largest.limit(now), now));

@@ -144,7 +144,7 @@ pub struct Head {
 /// A record has a valid checksum but cannot be decoded, because another program or a faulty writer produced
 /// it.
 #[derive(Debug, thiserror::Error)]
-#[error("the content of a record is malformed")]
+#[error("malformed record content")]
 pub struct Malformed;
 
 /// Records that are about to be written.

@@ -133,8 +133,8 @@ impl<P: Payload> Endpoint<P> {
     /// Reports the loss of `rows` after a final `outcome`, or after the last permitted attempt.
     pub(crate) fn dropped(&self, rows: usize, outcome: Outcome, message: &str) {
         let event = match outcome {
-            Outcome::Unsendable => "failed to build a request; its data is dropped",
-            Outcome::Failed => "gave up retrying a request; its data is dropped",
+            Outcome::Unsendable => "failed to build a request; dropping its data",
+            Outcome::Failed => "retry limit reached; dropping the request",
             _ => "the receiver rejected a request; its data is dropped",
         };
         self.report_loss(event, (rows, 0), message);
@@ -249,7 +249,7 @@ impl<P: Payload> Endpoint<P> {
         let message = if is_full {
             format!("the disk is full ({error})")
         } else {
-            format!("the disk queue can't be used ({error})")
+            format!("the disk queue is unusable ({error})")
         };
         let mut condition = self.condition.lock();
         let at = condition.status.disk.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
@@ -263,8 +263,9 @@ impl<P: Payload> Endpoint<P> {
                 remote_name = &*self.name,
                 url = &*self.url,
                 suppressed,
-                "{message}; {} wait in memory while there is room",
-                P::ROWS
+                error = message.as_str(),
+                unit = P::ROWS,
+                "disk queue operation failed; buffering in memory up to the memory limit"
             );
         }
     }
@@ -286,7 +287,7 @@ impl<P: Payload> Endpoint<P> {
     pub(crate) fn disk_works(&self) {
         let mut condition = self.condition.lock();
         if condition.status.disk.take().is_some() && condition.disk_log.is_over() {
-            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "the disk queue works again");
+            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "disk queue recovered");
         }
     }
 
@@ -322,8 +323,8 @@ impl<P: Payload> Endpoint<P> {
                 remote_name = &*self.name,
                 url = &*self.url,
                 dropped = rows,
-                "there is room for {} again; so many were dropped",
-                P::ROWS
+                unit = P::ROWS,
+                "queue has capacity again; no longer dropping data"
             );
         }
     }

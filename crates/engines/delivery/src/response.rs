@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_rejection_of_the_data_is_final() {
+    fn only_data_rejections_are_final() {
         for status in [301, 307, 401, 403, 404, 405, 408, 415, 429, 451, 500, 502, 503, 504, 529] {
             assert_eq!(classify(status, ""), Outcome::Failed, "{status}");
         }
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_from_a_proxy_or_another_path_is_a_failure() {
+    fn proxy_and_wrong_path_responses_are_failures() {
         for status in [200, 400, 409] {
             assert_eq!(classify(status, "\n<!DOCTYPE html>"), Outcome::Failed, "{status}");
         }
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_on_one_row_is_not_a_limit_on_the_request() {
+    fn per_row_limit_is_not_a_request_limit() {
         for text in ["stream '{}' has structured metadata too large: '9' bytes", "TRACE_TOO_LARGE: too large"]
         {
             assert_eq!(classify(400, text), Outcome::Partial(RejectedRows::AtLeast(1)), "{text}");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_a_response_does_not_mention_are_unconfirmed() {
+    fn rows_not_listed_in_response_are_unconfirmed() {
         assert_eq!(RejectedRows::Exactly(2).of(10), (2, 0));
         assert_eq!(RejectedRows::AtLeast(2).of(10), (2, 8));
         assert_eq!(RejectedRows::AtLeast(20).of(10), (10, 0));

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retry_after_is_read_as_seconds_and_as_date_and_is_bounded() {
+    fn retry_after_parses_seconds_and_dates_and_is_capped() {
         // 1994-11-06 08:49:37 UTC
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_777);
         let wait = |text: &str| retry_after(text, now);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_the_maximum_with_jitter() {
+    fn backoff_doubles_up_to_maximum_with_jitter() {
         let ms = Duration::from_millis;
         let mut backoff = Backoff::new(ms(30), ms(200));
         assert_eq!([(); 5].map(|()| backoff.pause(None, 1.0)), [ms(30), ms(60), ms(120), ms(200), ms(200)]);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_the_receiver_asked_for_is_never_shortened_and_does_not_double() {
+    fn requested_delay_is_honored_and_does_not_advance_backoff() {
         let mut backoff = Backoff::new(Duration::from_millis(30), Duration::from_secs(5));
         let asked = Some(Duration::from_secs(10));
         assert_eq!(backoff.pause(asked, 0.0), Duration::from_secs(10));

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_ends_with_the_first_success() {
+    fn first_success_clears_rejection() {
         let mut refusals = Refusals::default();
         let now = Instant::now();
         let second = Duration::from_secs(1);
@@ -132,13 +132,13 @@ mod tests {
         assert!(refusals.current(now + second * 60).is_some());
         refusals.taken(now + second * 61);
         assert_eq!(refusals.current(now + second * 61), None);
-        refusals.refused(Failure::now("was under way"), now + second * 62);
+        refusals.refused(Failure::now("was in flight"), now + second * 62);
         refusals.taken(now + second * 63);
         assert_eq!(refusals.current(now + second * 63), None);
     }
 
     #[test]
-    fn refusals_that_come_again_and_again_are_true_until_they_stop() {
+    fn recurring_rejections_stay_in_status_until_they_stop() {
         let mut refusals = Refusals::default();
         let now = Instant::now();
         let minute = Duration::from_secs(60);
@@ -148,13 +148,13 @@ mod tests {
         }
         assert!(refusals.current(now + minute * 6).is_some());
         assert_eq!(refusals.current(now + minute * 7), None);
-        refusals.refused(Failure::now("another matter"), now + minute * 20);
+        refusals.refused(Failure::now("unrelated rejection"), now + minute * 20);
         refusals.taken(now + minute * 20);
         assert_eq!(refusals.current(now + minute * 20), None);
     }
 
     #[test]
-    fn messages_pass_once_an_interval_and_say_how_many_did_not() {
+    fn rate_limiter_logs_once_per_interval_and_counts_suppressed() {
         let mut occasionally = Occasionally::default();
         let now = Instant::now();
         let every = Duration::from_secs(10);
@@ -164,8 +164,8 @@ mod tests {
         assert_eq!(occasionally.check(now + every, every), Some(2));
         assert!(occasionally.is_over());
         assert!(!occasionally.is_over());
-        assert_eq!(occasionally.check(now + every, every), None, "it comes and goes");
-        assert!(!occasionally.is_over(), "nobody heard of it");
+        assert_eq!(occasionally.check(now + every, every), None, "a flapping failure is suppressed");
+        assert!(!occasionally.is_over(), "a suppressed failure logs no recovery");
         assert_eq!(occasionally.check(now + every * 2, every), Some(1));
     }
 }

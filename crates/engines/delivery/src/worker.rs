@@ -228,8 +228,8 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
             url = &*endpoint.url,
             sources = expired,
             within = ?MAX_PAUSE,
-            "another node has not sent in time what it had of these sources; their {} may be refused as out of order",
-            P::ROWS
+            unit = P::ROWS,
+            "timed out waiting for another node to deliver older data; the receiver may reject it as out of order"
         );
     }
 }

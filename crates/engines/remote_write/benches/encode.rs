@@ -46,7 +46,7 @@ fn count_instructions(version: &str, timestamps: &str, sends: u64) {
         }
         request(&encoder, &batch, &mut scratch);
     }
-    println!("{} samples a send", host.layout.len());
+    println!("{} samples per send", host.layout.len());
 }
 
 /// Prints wire bytes per sample and memory per series. In grouped runs, targets have the same values and
@@ -78,9 +78,9 @@ fn bytes_per_sample() {
         let zstd: Vec<Bytes> = last.iter().map(|body| scratch.to_zstd(body).unwrap_or_default()).collect();
         let usage = encoder.template_usage();
         println!(
-            "{} values,{} {message:?}, {max_samples:4} a request: {:5.2} {:5.2} {:5.2} {:5.2} | {:4.1} B",
-            if grouped { "the same" } else { " of their own" },
-            if pods > 0 { " labels of pods," } else { "" },
+            "{} values,{} {message:?}, {max_samples:4} per request: {:5.2} {:5.2} {:5.2} {:5.2} | {:4.1} B",
+            if grouped { "  shared" } else { "distinct" },
+            if pods > 0 { " pod labels," } else { "" },
             sizes[0],
             sizes[4],
             sizes[299],
@@ -88,7 +88,7 @@ fn bytes_per_sample() {
             usage.bytes as f64 / samples,
         );
         if message == Message::V1 {
-            println!("  as Prometheus makes it: {:.2}", as_prometheus(&batches(300), max_samples));
+            println!("  Prometheus encoding: {:.2}", as_prometheus(&batches(300), max_samples));
         }
     }
 }
@@ -100,7 +100,7 @@ fn total(bodies: &[Bytes]) -> f64 {
 /// Measures the cost of rarely changing values. Each constant value changes with a fixed probability per
 /// tick.
 fn seldom_changes() {
-    println!("values that change seldom:");
+    println!("rarely changing values:");
     for every in [100, 1000, 10_000] {
         let host = Host::new(0, 0);
         let encoder = encoder(Message::V1);
@@ -122,7 +122,8 @@ fn seldom_changes() {
         let usage = encoder.template_usage();
         let samples = ticks as f64 * host.layout.len() as f64;
         println!(
-            "  once in {every}: {:.1} ns/sample, {:.2} B/sample; per chunk and 1000 sends {:.1} made, {:.1} widened",
+            "  once in {every}: {:.1} ns/sample, {:.2} B/sample; per chunk and 1000 sends {:.1} built, \
+             {:.1} widened",
             spent.as_nanos() as f64 / samples,
             bytes as f64 / samples,
             usage.built as f64 / 2.0 / 2.0,

@@ -114,14 +114,16 @@ pub fn describe(answer: &Result<Response, PostError>) -> String {
     let is_from_elsewhere = is_web_page(text) || is_wrong_url(response.status, text);
     let text = if is_web_page(text) { "a web page" } else { text };
     let advice = match response.status {
-        300..=399 => " (a redirect that can't be followed with samples: set `url` to where it leads)",
-        401 | 403 => " (the samples are kept: check the endpoint's credentials)",
-        404 | 405 | 410 => " (the samples are kept: check `url`, remote write is not served there)",
-        415 => " (the samples are kept: check `url`, no receiver of remote write answers so)",
-        _ if is_from_elsewhere && response.status != 413 => {
-            " (the samples are kept: check `url`, this is not the answer of a receiver)"
+        300..=399 => {
+            " (the redirect cannot be followed with a request body: set `url` to the redirect target)"
         }
-        500..=599 => " (the samples are kept and sent again)",
+        401 | 403 => " (the samples are kept: check the endpoint's credentials)",
+        404 | 405 | 410 => " (the samples are kept: check `url`, it is not a remote write endpoint)",
+        415 => " (the samples are kept: check `url`, remote write receivers do not return this status)",
+        _ if is_from_elsewhere && response.status != 413 => {
+            " (the samples are kept: check `url`, the response is not from a remote write receiver)"
+        }
+        500..=599 => " (the samples are kept and will be retried)",
         _ => "",
     };
     let colon = if text.is_empty() { "" } else { ": " };
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn success_is_delivered() {
+    fn success_status_is_accepted() {
         for status in [200, 202, 204] {
             assert_eq!(verdict(status, "", plain()), ALL);
         }
@@ -169,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_does_not_judge_the_samples_keeps_them() {
+    fn responses_unrelated_to_samples_are_retried() {
         for status in [
             301, 302, 304, 307, 308, 401, 402, 403, 404, 405, 406, 407, 408, 410, 411, 414, 415, 417, 421,
             423, 425, 426, 428, 429, 431, 451, 499, 500, 501, 502, 503, 504, 511, 529, 599,
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receiver_that_stored_the_valid_samples_gets_no_retry() {
+    fn partial_write_is_not_retried() {
         for (status, text) in [
             (400, "user=1: err: out of order sample. timestamp=…"),
             (400, "err-mimir-max-series-per-user"),
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partial_write_to_another_collector_is_not_resent() {
+    fn partial_write_to_another_collector_is_not_resent() {
         let text = "partial write: 11 samples accepted, 2 rejected\nout of bounds (metric \"too large\")";
         assert_eq!(verdict(400, text, plain()), exactly(2));
     }
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_may_be_too_large_whatever_it_is_made_of() {
+    fn too_large_is_detected_for_every_encoding() {
         for asked in [plain(), asked(Message::V2, Compression::Zstd)] {
             assert_eq!(verdict(413, "<html>413 Request Entity Too Large</html>", asked), TOO_LARGE);
             assert_eq!(
@@ -229,14 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_said_of_2_0_only_and_silence_is_not_zero() {
+    fn written_headers_apply_only_to_v2_and_may_be_absent() {
         let v2 = asked(Message::V2, Compression::Snappy);
         let nothing = Written::from(Tally::default());
         assert_eq!(written(204, plain(), nothing), ALL, "1.0 has no such headers");
         assert_eq!(
             written(204, v2, nothing),
             Verdict::Foreign(Foreign::Message),
-            "it can't be content with nothing"
+            "a success with nothing written indicates a 1.0 receiver"
         );
         assert_eq!(written(204, v2, Written::default()), Verdict::Foreign(Foreign::Message));
         let some = Written { samples: Some(4), ..Written::default() };
@@ -247,11 +249,11 @@ mod tests {
             ALL,
             "only exemplars are missing"
         );
-        assert_eq!(written(500, v2, some), AGAIN, "all of it again, if the receiver wants that");
+        assert_eq!(written(500, v2, some), AGAIN, "a 5xx response retries the whole request");
     }
 
     #[test]
-    fn unsupported_is_told_from_malformed_by_what_was_sent() {
+    fn unsupported_encoding_is_distinguished_from_malformed_data() {
         use Compression::{Snappy, Zstd};
         let foreign = Verdict::Foreign;
         assert_eq!(verdict(415, "", asked(Message::V2, Snappy)), foreign(Foreign::Unknown));
@@ -259,27 +261,35 @@ mod tests {
         assert_eq!(
             verdict(400, "", asked(Message::V2, Snappy)),
             foreign(Foreign::Unknown),
-            "it may know 1.0 only"
+            "the receiver may support only 1.0"
         );
         let confirmed = Asked { confirmed: true, ..asked(Message::V2, Snappy) };
-        assert_eq!(verdict(400, "no", confirmed), foreign(Foreign::Unknown), "it may have been replaced");
+        assert_eq!(
+            verdict(400, "no", confirmed),
+            foreign(Foreign::Unknown),
+            "the receiver may have been replaced"
+        );
         assert_eq!(verdict(400, "<html>Bad Request</html>", confirmed), AGAIN, "a proxy has responded");
-        assert_eq!(verdict(400, "err-mimir-sample-out-of-order", confirmed), SOME, "it decoded the samples");
+        assert_eq!(
+            verdict(400, "err-mimir-sample-out-of-order", confirmed),
+            SOME,
+            "the receiver decoded the samples"
+        );
         assert_eq!(
             written(400, asked(Message::V2, Snappy), Written::from(Tally::default())),
             exactly(13),
-            "it speaks 2.0"
+            "the receiver supports 2.0"
         );
         assert_eq!(verdict(400, "", asked(Message::V1, Zstd)), foreign(Foreign::Compression));
         assert_eq!(
             verdict(400, "no", Asked { confirmed: true, ..asked(Message::V1, Zstd) }),
             WHOLE,
-            "it took zstd before"
+            "the receiver has accepted zstd before"
         );
     }
 
     #[test]
-    fn an_answer_is_told_with_what_to_do() {
+    fn response_description_includes_remedy() {
         let told = |status, text: &str| {
             describe(&Ok(Response { status, body_excerpt: text.into(), ..Response::default() }))
         };
@@ -295,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn mimir_says_some_things_in_words_only() {
+    fn mimir_responses_are_classified_by_body_text() {
         let size = "its message size is larger (err-mimir-distributor-max-write-message-size).";
         assert_eq!(verdict(400, size, plain()), TOO_LARGE);
         let burst = "the tenant exceeded the ingestion burst size limit, set to 1000, with 2000 items";

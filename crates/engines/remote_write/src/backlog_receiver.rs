@@ -37,13 +37,13 @@ pub enum Taken {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TakeError {
     /// The frame cannot be decoded.
-    #[error("what came of a node that leaves is malformed; is it a later version?")]
+    #[error("malformed backlog frame; the departing node may run a newer version")]
     Malformed,
     /// This receiver has not accepted the preceding frames.
-    #[error("frames before this one have not come; this node has started anew")]
+    #[error("earlier frames are missing because this node has restarted")]
     OutOfTurn,
     /// The endpoint has stopped.
-    #[error("the endpoint takes nothing more; its node leaves as well")]
+    #[error("the endpoint is closed because this node is also leaving")]
     Closed,
 }
 
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_taken_in_turn_and_once() {
+    fn frames_are_accepted_once_and_in_sequence() {
         let mut shipments = Shipments::default();
         let head = |shipment, number| Head { shipment, number };
         assert_eq!(shipments.is_known(head(7, 0)), Ok(false));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn shipments_that_are_remembered_are_bounded() {
+    fn tracked_shipments_are_bounded() {
         let mut shipments = Shipments::default();
         (0..2 * MAX_SHIPMENTS as u64).for_each(|shipment| shipments.note(Head { shipment, number: 0 }));
         assert_eq!(shipments.0.len(), MAX_SHIPMENTS);

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_that_nobody_else_holds_count_against_the_limit() {
+    fn unshared_series_count_against_memory_limit() {
         let mut queued = Queued(samples(1, 1, &[0.0; 10]));
         let pushed = queued.bytes();
         let layout = queued.0.layout.clone();

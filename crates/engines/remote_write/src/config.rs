@@ -63,7 +63,10 @@ impl Config {
         let metadata = self.metadata.as_ref();
         let zeros = [
             (metadata.is_some_and(|metadata| metadata.interval.is_zero()), "send_interval"),
-            (metadata.is_some_and(|metadata| metadata.max_per_send == 0), "max_samples_per_send of metadata"),
+            (
+                metadata.is_some_and(|metadata| metadata.max_per_send == 0),
+                "metadata_config.max_samples_per_send",
+            ),
             (self.remote_timeout.is_zero(), "remote_timeout"),
         ];
         match zeros.iter().find(|(zero, _)| *zero) {

@@ -199,7 +199,7 @@ impl Consume<Samples> for Entrance {
                 remote_name = &*self.endpoint.name,
                 series = batch.layout.len(),
                 values = batch.values.len(),
-                "a batch whose {what} don't fit its series is dropped"
+                %what, "dropping a batch that does not match its series layout"
             );
             return;
         }

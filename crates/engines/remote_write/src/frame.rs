@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_come_back_as_they_were_and_chunks_go_once() {
+    fn batches_round_trip_and_chunks_are_written_once() {
         let frame = frame();
         assert_eq!(head(&frame).unwrap(), HEAD);
         let back = read(&frame).unwrap();
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_is_cut_or_of_another_form_is_refused() {
+    fn truncated_frame_or_unknown_version_is_rejected() {
         let good = frame();
         for len in [0, 1, 12, 14, 20, good.len() / 2, good.len() - 1] {
             assert!(read(&good[..len]).is_err(), "{len} bytes");
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_in_another_order_are_refused() {
+    fn unsorted_labels_are_rejected() {
         let mut builder = LayoutBuilder::default();
         builder.push([("job", "test"), ("__name__", "m")].into_iter()).unwrap();
         let mut writer = FrameWriter::new(HEAD);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_unpacks_to_more_than_the_limit_is_refused() {
+    fn frame_exceeding_decompression_limit_is_rejected() {
         // Zeros compress twentyfold. Each batch declares 8 MiB.
         let mut builder = LayoutBuilder::default();
         (0..512).for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
@@ -206,7 +206,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn garbage_is_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), at in 0_usize..400) {
+        fn garbage_is_rejected_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), at in 0_usize..400) {
             let mut frame = frame()[..500].to_vec();
             drop(read(&[&frame[..13], &bytes].concat()));
             frame.splice(at..at + 20, bytes.into_iter().take(20));

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_less_is_tried_and_the_oldest_is_never_given_up() {
+    fn fallbacks_are_tried_in_order_down_to_v1_snappy() {
         assert_eq!(tried(V1), [V1]);
         assert_eq!(tried(V1_ZSTD), [V1_ZSTD, V1]);
         assert_eq!(tried(V2), [V2, V1]);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_foreign_is_given_up() {
+    fn only_the_unsupported_part_falls_back() {
         let negotiation = Negotiation::new(V2_ZSTD);
         let now = Instant::now();
         assert_eq!(negotiation.not_understood(V2_ZSTD, Foreign::Message, now), again(Some(V2_ZSTD)));
@@ -210,13 +210,13 @@ mod tests {
         let prometheus = Negotiation::new(V2_ZSTD);
         prometheus.not_understood(V2_ZSTD, Foreign::Compression, now);
         prometheus.not_understood(V2, Foreign::Message, now);
-        assert_eq!(prometheus.current(now).0, V1, "zstd was not understood with 2.0 either");
+        assert_eq!(prometheus.current(now).0, V1, "zstd was already rejected with 2.0");
         let other = Negotiation::new(V2);
         assert_eq!(other.not_understood(V2, Foreign::Compression, now), Next::Retry);
     }
 
     #[test]
-    fn a_confirmed_encoding_is_abandoned_only_after_lasting_failures() {
+    fn confirmed_encoding_is_abandoned_only_after_grace_period() {
         let negotiation = Negotiation::new(V2);
         let now = Instant::now();
         negotiation.understood(V2);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_were_under_way_change_nothing() {
+    fn responses_to_in_flight_requests_do_not_change_encoding() {
         let negotiation = Negotiation::new(V2);
         let now = Instant::now();
         negotiation.not_understood(V2, Foreign::Message, now);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_is_tried_again_later_without_news_if_nothing_changed() {
+    fn abandoned_encoding_is_retried_and_only_changes_are_logged() {
         let negotiation = Negotiation::new(V2);
         let start = Instant::now();
         negotiation.not_understood(V2, Foreign::Message, start);
@@ -248,11 +248,15 @@ mod tests {
         assert_eq!(negotiation.current(start + RETRY_AFTER / 2).0, V1);
         let later = start + RETRY_AFTER;
         assert_eq!(negotiation.current(later), (V2, false));
-        assert_eq!(negotiation.not_understood(V2, Foreign::Message, later), again(None), "known already");
+        assert_eq!(
+            negotiation.not_understood(V2, Foreign::Message, later),
+            again(None),
+            "the fallback was already logged"
+        );
         assert!(!negotiation.understood(V1));
         let later = later + RETRY_AFTER;
         assert_eq!(negotiation.current(later).0, V2);
-        assert!(negotiation.understood(V2), "the receiver was updated: that is news");
+        assert!(negotiation.understood(V2), "an upgrade of the receiver is logged");
         assert_eq!(negotiation.current(later + 2 * RETRY_AFTER), (V2, true));
     }
 }

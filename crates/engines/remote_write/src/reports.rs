@@ -61,7 +61,7 @@ impl Reporter {
             warn!(
                 remote_name = &*self.name,
                 url = &*self.url,
-                answer = message,
+                response = message,
                 encoding = %dialect,
                 "the receiver does not support this encoding; falling back, and retrying it in an hour"
             );
@@ -104,13 +104,13 @@ impl Reporter {
                 error = message,
                 again,
                 suppressed,
-                "sending metadata failed"
+                "failed to send metadata"
             );
         }
     }
 
     /// Logs that the receiver now supports a different encoding.
     pub fn understood(&self, dialect: Encoding) {
-        info!(remote_name = &*self.name, url = &*self.url, "the receiver understands {dialect} now");
+        info!(remote_name = &*self.name, url = &*self.url, encoding = %dialect, "the receiver now supports this encoding");
     }
 }

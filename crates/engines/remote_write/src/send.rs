@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_those_of_the_specification() {
+    fn headers_follow_the_specification() {
         let prometheus = |version| ("x-prometheus-remote-write-version", version);
         let v2 = "application/x-protobuf;proto=io.prometheus.write.v2.Request";
         assert_eq!(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_that_is_missing_or_no_number_says_nothing() {
+    fn missing_or_non_numeric_written_header_is_unreported() {
         let written = |pairs: &[(&'static str, &'static str)]| {
             written(
                 &pairs
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn an_excerpt_never_cuts_a_character() {
+    fn excerpt_ends_at_char_boundary() {
         assert_eq!(excerpt("short"), "short");
         let text = format!("{}é", "x".repeat(EXCERPT - 1));
         assert_eq!(excerpt(&text), &text[..EXCERPT - 1]);

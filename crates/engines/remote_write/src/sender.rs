@@ -245,7 +245,7 @@ impl Sender {
         let answer = timeout(config.remote_timeout, request).await;
         reporter.metrics.duration.observe(began.elapsed().as_secs_f64());
         let answer = answer.unwrap_or_else(|_| {
-            Err(PostError(format!("no answer within {} s", config.remote_timeout.as_secs_f64()).into()))
+            Err(PostError(format!("no response within {} s", config.remote_timeout.as_secs_f64()).into()))
         });
         if !answer.as_ref().is_ok_and(|answer| answer.status < 300) {
             span.record("error", describe(&answer));

@@ -51,7 +51,7 @@ fn main() {
         return;
     }
     let address = serve();
-    println!("{targets} targets each {interval} ms, {seconds} s");
+    println!("{targets} targets every {interval} ms for {seconds} s");
     println!("body   samples/s  ns CPU/sample  us CPU/scrape  RSS MiB (serving included)");
     for compressed in [false, true] {
         measure(address, compressed, targets, Duration::from_millis(interval), Duration::from_secs(seconds));

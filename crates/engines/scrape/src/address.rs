@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_shown_without_passwords() {
+    fn passwords_in_labels_are_redacted() {
         for (value, shown) in [
             ("http://me:hunter2@db/x", "http://me:xxxxxxx@db/x"),
             ("me:hunter2@db:5432", "me:xxxxxxx@db:5432"),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_are_escaped_as_go_escapes_them() {
+    fn urls_are_escaped_like_go() {
         let none = BTreeMap::new();
         assert_eq!(url("http", "h:80", "/metrics", &none), "http://h:80/metrics");
         assert_eq!(

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_keeps_its_place_when_the_predecessor_goes() {
+    fn dropping_old_guard_keeps_replacement_registered() {
         let board = TargetBoard::default();
         let old = board.put("a", Arc::new(Known(2)));
         let _new = board.put("a", Arc::new(Known(3)));

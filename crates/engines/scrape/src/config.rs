@@ -103,7 +103,7 @@ pub enum ConfigError {
     #[error("scrape_protocols must not be empty")]
     Protocols,
     /// The failure log cannot be opened.
-    #[error("scrape_failure_log_file {path:?} can't be written: {error}")]
+    #[error("cannot write scrape_failure_log_file {path:?}: {error}")]
     FailureLog {
         /// The file.
         path: PathBuf,
@@ -114,7 +114,7 @@ pub enum ConfigError {
     #[error("job_name must not be empty")]
     JobName,
     /// The maximum body size is zero.
-    #[error("the largest body must be at least one byte (--scrape.max-body-size)")]
+    #[error("--scrape.max-body-size must be at least 1 byte")]
     MaxBodySize,
 }
 
@@ -189,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_work() {
+    fn defaults_are_valid() {
         assert_eq!(config().check(), Ok(()));
     }
 
     #[test]
-    fn arguments_that_can_t_work_are_named() {
+    fn errors_name_the_invalid_argument() {
         type Change = fn(&mut Config);
         let cases: [(Change, &str); 6] = [
             (|c| c.job_name.clear(), "job_name must not be empty"),
@@ -205,7 +205,7 @@ mod tests {
                 "scrape_timeout (61s) greater than scrape_interval (60s)",
             ),
             (|c| c.scrape_protocols.clear(), "scrape_protocols must not be empty"),
-            (|c| c.max_body_size = 0, "the largest body must be at least one byte"),
+            (|c| c.max_body_size = 0, "--scrape.max-body-size must be at least 1 byte"),
         ];
         for (change, text) in cases {
             let mut config = config();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_that_leave_series_alone_keep_them() {
+    fn series_state_survives_only_compatible_changes() {
         let changed = |change: fn(&mut Config)| {
             let mut other = config();
             change(&mut other);

@@ -109,7 +109,7 @@ pub enum DropReason {
     #[error(transparent)]
     Invalid(TargetError),
     /// Another target has the same URL and the same series labels.
-    #[error("the same as another target")]
+    #[error("duplicate of another target")]
     Duplicate,
 }
 

@@ -28,7 +28,7 @@ pub(crate) struct FailureLog {
 }
 
 impl FailureLog {
-    /// Returns the log for `path`, or `None` without a path. Reuses `present` if it has the same path.
+    /// Returns the log for `path`, or `None` without a path. Reuses the current log if it has the same path.
     ///
     /// # Errors
     /// Fails if the file cannot be opened or created.
@@ -104,7 +104,7 @@ async fn keep_writing(path: PathBuf, mut waiting: Receiver<String>, lost: IntCou
         if let Some(error) = &error {
             lost.inc_by(count);
             if !failing {
-                tracing::warn!(%error, "failed scrapes can't be written to their file");
+                tracing::warn!(%error, "failed to write the scrape failure log");
             }
         }
         failing = error.is_some();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_is_a_line_and_what_is_wrong_with_a_body_is_none() {
+    async fn logs_retrieval_failures_but_not_content_errors() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("failures.log");
         let log = FailureLog::configured(Some(&path), None, &counter()).unwrap().unwrap();
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_was_moved_away_is_made_anew_and_one_that_is_there_is_kept() {
+    async fn appends_to_existing_file_and_recreates_after_rotation() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("failures.log");
         std::fs::write(&path, "{}\n").unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_can_t_be_written_is_an_error_at_first_and_counted_later() {
+    async fn unwritable_file_fails_on_open_and_is_counted_later() {
         let folder = tempfile::tempdir().unwrap();
         let inside = folder.path().join("folder");
         assert!(FailureLog::configured(Some(&inside.join("failures.log")), None, &counter()).is_err());
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_that_the_disk_has_no_time_for_are_counted() {
+    async fn lines_dropped_on_full_queue_are_counted() {
         let folder = tempfile::tempdir().unwrap();
         let lost = counter();
         let log =

@@ -43,7 +43,7 @@ const TURN: u64 = 1 << 20;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ScrapeError {
     /// The scrape exceeded its timeout.
-    #[error("scrape timed out after {} (scrape_timeout){}", duration::format(*.after), if *.has_answered { "" } else { " without an answer" })]
+    #[error("scrape timed out after {} (scrape_timeout){}", duration::format(*.after), if *.has_answered { "" } else { " without a response" })]
     Timeout {
         /// The timeout.
         after: Duration,
@@ -66,7 +66,7 @@ pub enum ScrapeError {
     #[error(transparent)]
     Gzip(#[from] DecodeError),
     /// The connection broke before the end of the body.
-    #[error("the answer broke off: {0}")]
+    #[error("failed to read the response body: {0}")]
     Broken(Box<str>),
     /// The body is too large.
     #[error("body size limit exceeded: {limit} bytes or more ({option})")]

@@ -42,7 +42,7 @@ pub struct Handover {
 
 /// The handover state is malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a target's state from another node can't be read: {0}")]
+#[error("failed to decode the handover state: {0}")]
 pub struct HandoverError(&'static str);
 
 impl Handover {
@@ -136,7 +136,7 @@ impl Handover {
             target.live = Arc::new(builder.finish());
         }
         if !input.0.is_empty() {
-            return Err(HandoverError("something follows the last chunk"));
+            return Err(HandoverError("trailing data after the last chunk"));
         }
         Ok(targets)
     }
@@ -150,7 +150,7 @@ fn decode_head(input: &mut Input<'_>) -> Result<Handover, HandoverError> {
         push_label(&mut labels, label)?;
     }
     if labels.len() > MAX_LABELS {
-        return Err(HandoverError("a target with too many labels"));
+        return Err(HandoverError("target has too many labels"));
     }
     Ok(Handover {
         id,
@@ -168,7 +168,7 @@ fn push_label<'a>(
     label: (&'a str, &'a str),
 ) -> Result<(), HandoverError> {
     if label.1.is_empty() || labels.last().is_some_and(|last| last.0 >= label.0) {
-        return Err(HandoverError("labels out of order or without a value"));
+        return Err(HandoverError("labels are unsorted or have an empty value"));
     }
     labels.push(label);
     Ok(())
@@ -203,7 +203,7 @@ fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
     let mut words = [0; 5];
     for word in &mut words {
         let parsed = fields.next().and_then(|field| u64::from_str_radix(field, 16).ok());
-        *word = parsed.ok_or(HandoverError("a malformed exemplar"))?;
+        *word = parsed.ok_or(HandoverError("malformed exemplar"))?;
     }
     Ok(SentExemplar::from_words(words))
 }
@@ -222,7 +222,7 @@ fn decode_chunk(
         target.exemplars = records.iter().copied().map(decode_exemplar).collect::<Result<_, _>>()?;
     }
     if let (0, [SAMPLES, count]) = (series, &symbols[..]) {
-        let count: u32 = count.parse().map_err(|_| HandoverError("a malformed number of samples"))?;
+        let count: u32 = count.parse().map_err(|_| HandoverError("malformed sample count"))?;
         target.samples = Some(count as usize);
     }
     for _ in 0..series {
@@ -231,7 +231,7 @@ fn decode_chunk(
             let label = (input.symbol(&symbols)?, input.symbol(&symbols)?);
             push_label(&mut labels, label)?;
         }
-        builder.push(labels.iter().copied()).map_err(|_| HandoverError("a series with too many labels"))?;
+        builder.push(labels.iter().copied()).map_err(|_| HandoverError("series has too many labels"))?;
     }
     builder.cut();
     Ok(())
@@ -256,7 +256,7 @@ struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], HandoverError> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(HandoverError("it ends too early"))?;
+        let (taken, rest) = self.0.split_at_checked(len).ok_or(HandoverError("unexpected end of input"))?;
         self.0 = rest;
         Ok(taken)
     }
@@ -272,7 +272,7 @@ impl<'a> Input<'a> {
 
     fn text(&mut self) -> Result<&'a str, HandoverError> {
         let len = self.count()?;
-        std::str::from_utf8(self.take(len)?).map_err(|_| HandoverError("a label that is not UTF-8"))
+        std::str::from_utf8(self.take(len)?).map_err(|_| HandoverError("label is not valid UTF-8"))
     }
 
     /// Reads an item count. Each item takes at least one byte, so the input size bounds the count and the
@@ -280,7 +280,7 @@ impl<'a> Input<'a> {
     fn count(&mut self) -> Result<usize, HandoverError> {
         let number = self.number()?;
         if number > self.0.len() as u64 {
-            Err(HandoverError("it ends too early"))
+            Err(HandoverError("unexpected end of input"))
         } else {
             Ok(number as usize)
         }
@@ -292,7 +292,7 @@ impl<'a> Input<'a> {
             .ok()
             .and_then(|at| symbols.get(at))
             .copied()
-            .ok_or(HandoverError("a symbol that is not there"))
+            .ok_or(HandoverError("symbol index out of range"))
     }
 
     fn number(&mut self) -> Result<u64, HandoverError> {
@@ -305,7 +305,7 @@ impl<'a> Input<'a> {
             }
             shift += 7;
             if shift > 56 {
-                return Err(HandoverError("a number is too large"));
+                return Err(HandoverError("varint is too large"));
             }
         }
     }
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn state_round_trips() {
         for counts in [vec![], vec![0], vec![1], vec![1300], vec![3, 0, 700]] {
             let before: Vec<Handover> =
                 (u64::MAX - 9..).zip(&counts).map(|(id, count)| handover(id, *count)).collect();
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn series_that_are_too_many_are_not_written_and_the_target_is() {
+    fn oversized_series_are_omitted_but_target_is_kept() {
         let targets = [handover(1, 3), handover(2, 1300), handover(3, 4)];
         let all = Handover::encode(&targets, 1 << 20).unwrap();
         assert_eq!(Handover::encode(&targets, all.len()).unwrap(), all);
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_state_is_refused() {
+    fn malformed_state_is_rejected() {
         let good = Handover::encode(&[handover(1, 3), handover(2, 1)], 10_000).unwrap();
         for cut in 0..good.len() {
             assert!(Handover::decode(&good[..cut]).is_err(), "{cut}");
@@ -389,17 +389,17 @@ mod tests {
         let twice = [&[2, 1][..], &[0; 16], &[0], &[1, 2, 1, b'a', 1, b'b', 1, 2, 0, 1, 0, 1]].concat();
         assert_eq!(
             Handover::decode(&twice).unwrap_err(),
-            HandoverError("labels out of order or without a value")
+            HandoverError("labels are unsorted or have an empty value")
         );
         let twice = [&[2, 1][..], &[0; 16], &[2, 1, b'a', 1, b'b', 1, b'a', 1, b'b', 0]].concat();
         assert_eq!(
             Handover::decode(&twice).unwrap_err(),
-            HandoverError("labels out of order or without a value")
+            HandoverError("labels are unsorted or have an empty value")
         );
     }
 
     #[test]
-    fn exemplars_are_an_ignorable_chunk_and_are_omitted_before_series() {
+    fn exemplar_chunk_is_ignorable_and_omitted_first() {
         let exemplars = vec![SentExemplar::from_words([u64::MAX, 2, 1.5_f64.to_bits(), 4, 1])];
         let targets = [Handover { exemplars: exemplars.clone(), ..handover(1, 3) }];
         let bytes = Handover::encode(&targets, 10_000).unwrap();
@@ -417,7 +417,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), at in 0_usize..200, good in any::<bool>()) {
+        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), at in 0_usize..200, good in any::<bool>()) {
             if good {
                 let mut damaged = Handover::encode(&[handover(1, 5), handover(2, 2)], 10_000).unwrap().to_vec();
                 let at = at % damaged.len();

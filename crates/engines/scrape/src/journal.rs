@@ -81,11 +81,11 @@ impl fmt::Display for DroppedTargets {
 impl fmt::Display for Clash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { targets, labels, urls: [one, other] } = self;
-        write!(f, "{one} and {other} have the same labels {labels}, so that they write the same series")?;
+        write!(f, "{one} and {other} have the same labels {labels} and write to the same series")?;
         if *targets > 1 {
-            write!(f, ", and so do {} more targets", targets - 1)?;
+            write!(f, ", as do {} more targets", targets - 1)?;
         }
-        f.write_str("; give each target a label of its own, such as instance")
+        f.write_str("; give each target a distinguishing label, such as instance")
     }
 }
 
@@ -94,13 +94,13 @@ impl fmt::Display for News {
         match self {
             Self::Down { targets: 1, url, error } => write!(f, "target {url} is down: {error}"),
             Self::Down { targets, url, error } => {
-                write!(f, "{targets} targets are down, one of them {url}: {error}")
+                write!(f, "{targets} targets are down, for example {url}: {error}")
             }
             Self::Back { targets: 1, url } => write!(f, "target {url} is up again"),
-            Self::Back { targets, url } => write!(f, "{targets} targets are up again, one of them {url}"),
+            Self::Back { targets, url } => write!(f, "{targets} targets are up again, for example {url}"),
             Self::Bad { targets: 1, url, reason } => write!(f, "target {url}: {reason}"),
             Self::Bad { targets, url, reason } => {
-                write!(f, "samples of {targets} targets are dropped, one of them {url}: {reason}")
+                write!(f, "dropped samples of {targets} targets, for example {url}: {reason}")
             }
             Self::Dropped(dropped) => dropped.fmt(f),
             Self::Clash(clash) => clash.fmt(f),
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_is_told_to_be_down_once_and_to_be_back() {
+    fn down_and_recovery_are_logged_once() {
         let mut bench = Bench::new(2);
         assert!(bench.at(0).is_empty());
         bench.set(0..1, Health::Down, "");
@@ -387,21 +387,21 @@ mod tests {
     }
 
     #[test]
-    fn thousands_at_a_time_are_a_line_a_minute() {
+    fn mass_failures_log_one_line_per_minute() {
         let mut bench = Bench::new(5000);
         let mut lines = Vec::new();
         for second in 0..120 {
             bench.set(0..(100 * (second + 1)).min(5000), Health::Down, "");
             lines.extend(bench.at(second as u64));
         }
-        let of = |targets| format!("{targets} targets are down, one of them http://h0/metrics: refused");
+        let of = |targets| format!("{targets} targets are down, for example http://h0/metrics: refused");
         assert_eq!(lines, [of(100), of(4900).replace("h0", "h100")]);
         bench.set(0..5000, Health::Up, "");
-        assert_eq!(bench.at(200), ["5000 targets are up again, one of them http://h0/metrics"]);
+        assert_eq!(bench.at(200), ["5000 targets are up again, for example http://h0/metrics"]);
     }
 
     #[test]
-    fn one_that_comes_and_goes_is_told_to_be_back_when_it_has_proved_it() {
+    fn flapping_target_recovery_is_logged_when_stable() {
         let mut bench = Bench::new(1);
         let mut lines = Vec::new();
         for minute in 0..100 {
@@ -414,23 +414,23 @@ mod tests {
     }
 
     #[test]
-    fn dropped_samples_are_told_once_and_only_where_the_target_is_scraped() {
+    fn dropped_samples_are_logged_once_for_owned_targets() {
         let mut bench = Bench::new(2);
-        bench.set(0..2, Health::Up, "1 sample is dropped: x");
+        bench.set(0..2, Health::Up, "dropped 1 sample: x");
         bench.targets[1].status.lock().owned = false;
-        assert_eq!(bench.at(0), ["target http://h0/metrics: 1 sample is dropped: x"]);
+        assert_eq!(bench.at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
         bench.set(0..1, Health::Up, "");
         assert!(bench.at(1).is_empty());
-        bench.set(0..1, Health::Up, "1 sample is dropped: x");
-        assert!(bench.at(2).is_empty(), "now and then is not news");
+        bench.set(0..1, Health::Up, "dropped 1 sample: x");
+        assert!(bench.at(2).is_empty(), "an intermittent problem is not logged again");
     }
 
     #[test]
-    fn a_target_whose_samples_are_dropped_is_told_to_be_back_too() {
+    fn recovery_is_logged_despite_dropped_samples() {
         let mut bench = Bench::new(1);
-        let dropped = "1 sample is dropped: x";
+        let dropped = "dropped 1 sample: x";
         bench.set(0..1, Health::Up, dropped);
-        assert_eq!(bench.at(0), ["target http://h0/metrics: 1 sample is dropped: x"]);
+        assert_eq!(bench.at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
         bench.set(0..1, Health::Down, "");
         bench.targets[0].status.lock().last_error = "http://h0/metrics: refused".into();
         assert_eq!(bench.at(1), ["target http://h0/metrics is down: refused"]);
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_for_the_job_is_told_when_it_is_new() {
+    fn job_wide_conditions_are_logged_on_change() {
         let mut journal = Journal::default();
         let began = Instant::now();
         let dropped = |count, reason: &str| DroppedTargets { count, of: 9, reason: reason.into() };

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_fixed_for_all_time() {
+    fn keys_match_pinned_values() {
         let bytes =
             b"__address__\xffh:9100\xff__metrics_path__\xff/metrics\xff__scheme__\xffhttp\xffjob\xffjobs\xff";
         assert_eq!(key(&[]), xxh3_64(bytes));
@@ -202,7 +202,7 @@ mod tests {
     const PINNED_WITH_ALL: u64 = 8_618_206_526_293_785_008;
 
     #[test]
-    fn what_is_scraped_makes_the_key_and_other_labels_do_not() {
+    fn key_depends_on_url_and_job_only() {
         let base = key(&[]);
         for same in [
             ("__meta_pod", "p"),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_job_says_counts_like_what_the_target_says() {
+    fn job_settings_and_target_labels_give_same_key() {
         let params = [("x".to_owned(), vec!["1".to_owned(), "2".to_owned()])];
         let config = Config {
             metrics_path: "/m".into(),
@@ -246,14 +246,14 @@ mod tests {
             key(&said)
         );
         let slower = Config { scrape_interval: Duration::from_secs(120), ..config.clone() };
-        assert_eq!(key_of(&config, &[]), key_of(&slower, &[]), "a job's interval moves nobody");
+        assert_eq!(key_of(&config, &[]), key_of(&slower, &[]), "the job's interval does not change the key");
     }
 
     #[test]
-    fn lists_take_labels_in_and_parts_out() {
+    fn included_and_excluded_labels_change_key() {
         let shards = with_lists(&["shard"], &[]);
         assert_ne!(key_of(&shards, &[("shard", "1")]), key_of(&shards, &[("shard", "2")]));
-        assert_eq!(key_of(&shards, &[]), key(&[]), "a target without the label does without it");
+        assert_eq!(key_of(&shards, &[]), key(&[]), "a missing included label is skipped");
         assert_ne!(key_of(&with_lists(&["__meta_zone"], &[]), &[("__meta_zone", "a")]), key(&[]));
         let unsigned = with_lists(&[], &["__param_sig", "__address__"]);
         let sig = |sig| key_of(&unsigned, &[("__param_sig", sig), ("__param_x", "1")]);
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_do_not_run_into_each_other() {
+    fn key_inputs_are_delimited() {
         assert_ne!(key(&[("__param_a", "bc")]), key(&[("__param_ab", "c")]));
         assert_ne!(
             key(&[("__param_a", "1"), ("__param_b", "2")]),

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn media_types_are_taken_as_go_takes_them() {
+    fn media_types_are_parsed_like_go() {
         let good = [
             "text/plain",
             " text/plain ",

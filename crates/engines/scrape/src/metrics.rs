@@ -63,78 +63,141 @@ impl Metrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Register(registry);
         Ok(Self {
-            interval_length: add.summaries("prometheus_target_interval_length_seconds", "Actual intervals between scrapes.", "interval")?,
+            interval_length: add.summaries(
+                "prometheus_target_interval_length_seconds",
+                "Actual intervals between scrapes.",
+                "interval",
+            )?,
             interval_length_histogram: add.histograms(
                 "prometheus_target_interval_length_histogram_seconds",
                 "Actual intervals between scrapes.",
                 "interval",
             )?,
-            pools: add.counter("prometheus_target_scrape_pools_total", "Scrape jobs that were started.")?,
-            reloads: add.counter("prometheus_target_scrape_pool_reloads_total", "Changes of a job's arguments.")?,
-            reloads_failed: add
-                .counter("prometheus_target_scrape_pool_reloads_failed_total", "Changes of a job's arguments that failed.")?,
-            reload_length: add.summaries("prometheus_target_reload_length_seconds", "Time that changes of arguments took.", "interval")?,
-            syncs: add.counters("prometheus_target_scrape_pool_sync_total", "Times that the target set was taken over.")?,
-            sync_length: add.summaries("prometheus_target_sync_length_seconds", "Time that taking over target sets took.", "scrape_job")?,
-            sync_length_histogram: add.histograms(
-                "prometheus_target_sync_length_histogram_seconds",
-                "Time that taking over target sets took.",
+            pools: add
+                .counter("prometheus_target_scrape_pools_total", "Total number of scrape jobs started.")?,
+            reloads: add.counter(
+                "prometheus_target_scrape_pool_reloads_total",
+                "Total number of scrape job reloads.",
+            )?,
+            reloads_failed: add.counter(
+                "prometheus_target_scrape_pool_reloads_failed_total",
+                "Total number of failed scrape job reloads.",
+            )?,
+            reload_length: add.summaries(
+                "prometheus_target_reload_length_seconds",
+                "Duration of scrape job reloads.",
+                "interval",
+            )?,
+            syncs: add
+                .counters("prometheus_target_scrape_pool_sync_total", "Total number of target set syncs.")?,
+            sync_length: add.summaries(
+                "prometheus_target_sync_length_seconds",
+                "Duration of target set syncs.",
                 "scrape_job",
             )?,
-            sync_failed: add.counters("prometheus_target_sync_failed_total", "Discovered label sets that are no targets.")?,
-            targets: add.gauges("prometheus_target_scrape_pool_targets", "Targets of the job that this node scrapes.")?,
-            discovered: add.gauges("collector_scrape_targets_discovered", "Targets of the job, including those that other nodes scrape.")?,
-            target_limit: add.gauges("prometheus_target_scrape_pool_target_limit", "Most targets of the job that this node may scrape.")?,
-            exceeded_target_limit: add
-                .counter("prometheus_target_scrape_pool_exceeded_target_limit_total", "Times that there were more targets than allowed.")?,
-            exceeded_label_limits: add
-                .counter("prometheus_target_scrape_pool_exceeded_label_limits_total", "Scrapes that breached a label limit.")?,
-            exceeded_sample_limit: add
-                .counter("prometheus_target_scrapes_exceeded_sample_limit_total", "Scrapes that breached the sample limit.")?,
-            exceeded_body_size_limit: add
-                .counter("prometheus_target_scrapes_exceeded_body_size_limit_total", "Scrapes that breached a body size limit.")?,
+            sync_length_histogram: add.histograms(
+                "prometheus_target_sync_length_histogram_seconds",
+                "Duration of target set syncs.",
+                "scrape_job",
+            )?,
+            sync_failed: add.counters(
+                "prometheus_target_sync_failed_total",
+                "Total number of discovered label sets that are not valid targets.",
+            )?,
+            targets: add.gauges(
+                "prometheus_target_scrape_pool_targets",
+                "Number of the job's targets that this node scrapes.",
+            )?,
+            discovered: add.gauges(
+                "collector_scrape_targets_discovered",
+                "Number of the job's targets, including those that other nodes scrape.",
+            )?,
+            target_limit: add.gauges(
+                "prometheus_target_scrape_pool_target_limit",
+                "Maximum number of the job's targets that this node may scrape.",
+            )?,
+            exceeded_target_limit: add.counter(
+                "prometheus_target_scrape_pool_exceeded_target_limit_total",
+                "Total number of times the target limit was exceeded.",
+            )?,
+            exceeded_label_limits: add.counter(
+                "prometheus_target_scrape_pool_exceeded_label_limits_total",
+                "Total number of scrapes that exceeded a label limit.",
+            )?,
+            exceeded_sample_limit: add.counter(
+                "prometheus_target_scrapes_exceeded_sample_limit_total",
+                "Total number of scrapes that exceeded the sample limit.",
+            )?,
+            exceeded_body_size_limit: add.counter(
+                "prometheus_target_scrapes_exceeded_body_size_limit_total",
+                "Total number of scrapes that exceeded a body size limit.",
+            )?,
             exceeded_bucket_limit: add.counter(
                 "prometheus_target_scrapes_exceeded_native_histogram_bucket_limit_total",
-                "Scrapes that breached the bucket limit of native histograms.",
+                "Total number of scrapes that exceeded the native histogram bucket limit.",
             )?,
             duplicates: add.counter(
                 "prometheus_target_scrapes_sample_duplicate_timestamp_total",
-                "Samples rejected as their series had another value at that time.",
+                "Total number of samples rejected due to a duplicate timestamp with a different value.",
             )?,
-            out_of_order: add
-                .counter("prometheus_target_scrapes_sample_out_of_order_total", "Samples rejected as their series had a later one.")?,
+            out_of_order: add.counter(
+                "prometheus_target_scrapes_sample_out_of_order_total",
+                "Total number of samples rejected for being out of order.",
+            )?,
             out_of_bounds: add.counter(
                 "prometheus_target_scrapes_sample_out_of_bounds_total",
-                "Samples rejected as their timestamp is too far in the future or in the past.",
+                "Total number of samples rejected because their timestamp is too far in the future or past.",
             )?,
             invalid: add.counter(
                 "collector_scrape_samples_invalid_total",
-                "Samples dropped as their series has a wrong name or label, or as a native histogram contradicts itself.",
+                "Total number of samples dropped due to an invalid name, label or native histogram.",
             )?,
-            duration: add.durations("prometheus_target_scrape_duration_seconds", "Time from a scrape's beginning to its end.")?,
-            owned: add.gauge("prometheus_scrape_targets_gauge", "Targets that this node scrapes.")?,
-            moved: add.counter("prometheus_scrape_targets_moved_total", "Targets that moved from this node to another one.")?,
-            skipped: add.counter("collector_scrape_slots_skipped_total", "Slots without a scrape, as the one before took too long.")?,
-            held_back: add.counter("collector_scrape_slots_held_back_total", "Slots without a scrape, as another node may have it.")?,
-            refused: add.counter("collector_scrape_batches_refused_total", "Batches that the receivers refused.")?,
-            refused_samples: add.counter("collector_scrape_samples_refused_total", "Samples in batches that the receivers refused.")?,
-            exemplars_out_of_order: add
-                .counter("prometheus_target_scrapes_exemplar_out_of_order_total", "Exemplars rejected as their series had a later one.")?,
+            duration: add
+                .durations("prometheus_target_scrape_duration_seconds", "Total duration of a scrape.")?,
+            owned: add
+                .gauge("prometheus_scrape_targets_gauge", "Number of targets that this node scrapes.")?,
+            moved: add.counter(
+                "prometheus_scrape_targets_moved_total",
+                "Total number of targets moved from this node to another node.",
+            )?,
+            skipped: add.counter(
+                "collector_scrape_slots_skipped_total",
+                "Total number of slots skipped because the previous scrape took too long.",
+            )?,
+            held_back: add.counter(
+                "collector_scrape_slots_held_back_total",
+                "Total number of slots skipped because another node may own the target.",
+            )?,
+            refused: add.counter(
+                "collector_scrape_batches_refused_total",
+                "Total number of batches rejected by the receivers.",
+            )?,
+            refused_samples: add.counter(
+                "collector_scrape_samples_refused_total",
+                "Total number of samples in batches rejected by the receivers.",
+            )?,
+            exemplars_out_of_order: add.counter(
+                "prometheus_target_scrapes_exemplar_out_of_order_total",
+                "Total number of exemplars rejected for being out of order.",
+            )?,
             exemplars_refused: add.counter(
                 "collector_scrape_exemplars_refused_total",
-                "Exemplars dropped as their labels are longer than 128 characters, or occur twice.",
+                "Total number of exemplars dropped because their labels are duplicated or exceed 128 \
+                 characters.",
             )?,
             not_converted: add.counter(
                 "collector_scrape_histograms_not_converted_total",
-                "Classic histograms that make no native one with custom buckets, and were dropped where only those are kept.",
+                "Total number of classic histograms that failed conversion to native histograms with \
+                 custom buckets. They are dropped unless classic series are kept.",
             )?,
             failures_discarded: add.counter(
                 "collector_scrape_failures_discarded_total",
-                "Failed scrapes that were not written because this node was cut off from its cluster.",
+                "Total number of failed scrapes discarded because this node was partitioned from its \
+                 cluster.",
             )?,
             failures_lost: add.counter(
                 "collector_scrape_failure_log_lines_lost_total",
-                "Failed scrapes that could not be written to scrape_failure_log_file.",
+                "Total number of failed scrapes that could not be written to scrape_failure_log_file.",
             )?,
         })
     }
@@ -210,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_names_are_prometheus_or_ours_and_register_once() {
+    fn metric_names_have_known_prefixes_and_register_once() {
         let registry = Registry::new();
         let metrics = Metrics::register(&registry).unwrap();
         metrics.interval_length.observe("15s", 15.0);

@@ -23,7 +23,7 @@ pub(crate) struct Inflaters {
     pub(crate) collected: Vec<u8>,
 }
 
-/// A pool of idle workbenches. It never blocks: if slow targets hold all of them, it allocates more.
+/// A pool of idle buffers. It never blocks: if slow targets hold all of them, it allocates more.
 pub(crate) struct Pool {
     #[allow(clippy::vec_box)]
     // Boxed, so that running scrapes hold only a pointer.
@@ -35,7 +35,7 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// Creates a pool that keeps at most `max_idle` idle workbenches, each of up to about 2 MiB.
+    /// Creates a pool that keeps at most `max_idle` idle buffer sets, each of up to about 2 MiB.
     pub(crate) fn new(max_idle: usize) -> Self {
         Self { idle: Mutex::default(), outputs: Mutex::default(), max_idle }
     }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_than_the_maximum_is_kept() {
+    fn pool_keeps_at_most_max_idle() {
         let pool = Pool::new(2);
         let taken = [pool.take(), pool.take(), pool.take()];
         taken.into_iter().for_each(|workbench| pool.give_back(workbench));

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_and_written() {
+    fn protocol_names_round_trip() {
         for (protocol, name, _) in PROTOCOLS {
             assert_eq!(name.parse(), Ok(protocol));
             assert_eq!(protocol.to_string(), name);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn formats_are_asked_for_in_their_order_as_prometheus_does() {
+    fn accept_header_matches_prometheus() {
         let text =
             "text/plain;version=1.0.0;escaping=underscores;q=0.4,text/plain;version=0.0.4;q=0.3,*/*;q=0.2";
         let open_metrics = |q: [u8; 2]| {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_content_type_decides_and_the_fallback_helps() {
+    fn content_type_selects_format_with_fallback() {
         use ContentTypeError::{Blank, Invalid, Unsupported};
         let text = Ok(Format::PrometheusText);
         let fallback = Some(ScrapeProtocol::PrometheusText0_0_4);

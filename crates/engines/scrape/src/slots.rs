@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slots_follow_each_other_at_their_phase() {
+    fn slots_start_at_phase_plus_interval() {
         let table = Timetable::new(300, 1000);
         assert_eq!([table.instant(0), table.instant(1), table.instant(7)], [300, 1300, 7300]);
         for (now, slot, next) in
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_arguments_do_no_harm() {
+    fn extreme_arguments_are_clamped() {
         assert_eq!(Timetable::new(5, 0).interval_ms(), 1);
         assert_eq!(Timetable::new(1500, 1000).instant(0), 500);
         assert_eq!(Timetable::new(0, u64::MAX).instant(u64::MAX), i64::MAX);

@@ -41,7 +41,7 @@ pub enum TargetError {
     #[error("no address (label __address__)")]
     NoAddress,
     /// The address is a URL or a path.
-    #[error("{0:?} is not a valid hostname (label __address__): a host with a port, without scheme and path")]
+    #[error("{0:?} is not a valid hostname (label __address__): expected host:port without a scheme or path")]
     Address(Box<str>),
     /// A label value is not a duration.
     #[error("{value:?} in label {label} is not a duration like 30s")]
@@ -71,10 +71,12 @@ pub enum TargetError {
         interval: Duration,
     },
     /// The scheme, address and path do not form a valid URL.
-    #[error("{0:?} is not a valid URL to scrape: scheme http or https, a host, a port up to 65535, a path")]
+    #[error(
+        "{0:?} is not a valid URL: expected the scheme http or https, a host, a port up to 65535 and a path"
+    )]
     Url(Box<str>),
     /// The target has too many labels.
-    #[error("{0} labels, at most 1000 are possible")]
+    #[error("{0} labels exceed the maximum of 1000")]
     Labels(usize),
 }
 
@@ -369,7 +371,10 @@ fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels
     });
     let left_out = (!wrong.is_empty()).then(|| {
         let names = wrong.join(", ");
-        format!("its series go without the target's label {names}: not a valid name with metric_name_validation_scheme = \"legacy\"").into()
+        format!(
+            "omitted target label {names}: not a valid name with metric_name_validation_scheme = \"legacy\""
+        )
+        .into()
     });
     for (name, value) in [(JOB, config.job_name.as_str()), (INSTANCE, address)] {
         let is_decided = name == JOB && config.jobs_are_decided;
@@ -397,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_address_gets_everything_from_the_job() {
+    fn bare_address_uses_job_defaults() {
         let target =
             target(&[("__address__", "h:9100"), ("__meta_x", "y"), ("__tmp", "z"), ("team", "a")]).unwrap();
         assert_eq!(target.labels.to_string(), r#"{instance="h:9100", job="jobs", team="a"}"#);
@@ -407,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_may_say_everything_itself() {
+    fn target_labels_override_job_defaults() {
         let target = target(&[
             ("__address__", "h"),
             ("__scheme__", "https"),
@@ -426,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_in_a_parameter_is_asked_for_and_not_shown() {
+    fn password_in_parameter_is_sent_but_redacted() {
         let probed = target(&[("__address__", "h"), ("__param_target", "http://me:hunter2@db")]).unwrap();
         assert_eq!(&*probed.url, "http://h/metrics?target=http%3A%2F%2Fme%3Axxxxxxx%40db");
         assert_eq!(probed.asked_url(), "http://h/metrics?target=http%3A%2F%2Fme%3Ahunter2%40db");
@@ -435,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_in_a_parameter_is_asked_for_and_not_shown() {
+    fn token_in_parameter_is_sent_but_redacted() {
         let labels = [("__address__", "h"), ("__param_token", "t1"), ("__param_target", "a/?api_key=k1&b=2")];
         let probed = target(&labels).unwrap();
         assert_eq!(&*probed.url, "http://h/metrics?target=a%2F%3Fapi_key%3Dxx%26b%3D2&token=xx");
@@ -444,11 +449,14 @@ mod tests {
         let shown = crate::shown_labels(&labels.into_iter().collect()).to_string();
         assert_eq!(shown, r#"{__address__="h", __param_target="a/?api_key=xx&b=2", __param_token="xx"}"#);
         let plain = target(&[("__address__", "h"), ("__param_config", "a"), ("__param_auth", "b")]).unwrap();
-        assert_eq!(&*plain.url, "http://h/metrics?auth=b&config=a", "these name parts of an exporter's file");
+        assert_eq!(
+            &*plain.url, "http://h/metrics?auth=b&config=a",
+            "these parameters name exporter settings and are not secrets"
+        );
     }
 
     #[test]
-    fn a_label_that_series_can_t_have_is_left_out_and_named() {
+    fn invalid_label_is_omitted_with_warning() {
         let labels = [("__address__", "h"), ("n_x-y", "1"), ("ok", "2")];
         let left = target(&labels).unwrap();
         assert_eq!(left.labels.to_string(), r#"{instance="h", job="jobs", ok="2"}"#);
@@ -459,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_may_want_other_forms_of_histograms() {
+    fn target_labels_override_histogram_forms() {
         let forms =
             |native, keep_classic, convert_classic| HistogramForms { native, keep_classic, convert_classic };
         let config =
@@ -491,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_target_is_refused_by_its_label() {
+    fn invalid_target_errors_name_the_label() {
         let cases: [(&[(&str, &str)], &str); 13] = [
             (&[], "no address (label __address__)"),
             (&[("__address__", "")], "no address (label __address__)"),

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_users_word_goes_before_the_discoverys_and_that_before_usual_labels() {
+    fn explicit_zone_overrides_discovery_and_common_labels() {
         let google = "https://www.googleapis.com/compute/v1/projects/p/zones/europe-west1-b";
         let pairs = [("job", "x"), ("zone", "dmz"), ("__meta_gce_zone", google), ("__zone__", "dc/rack-1")];
         for (count, expected) in

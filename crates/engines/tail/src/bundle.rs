@@ -76,7 +76,7 @@ mod tests {
     use crate::Ledger;
 
     #[test]
-    fn pieces_keep_their_labels_and_times_and_each_hears_that_it_is_safe() {
+    fn pieces_keep_labels_and_times_and_are_acknowledged() {
         let next = CollectedLines::with(Collected::default());
         let (mut bundle, x, y) = (Bundle::default(), Ledger::new(0), Ledger::new(0));
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();

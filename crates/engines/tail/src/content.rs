@@ -245,7 +245,7 @@ mod tests {
     use std::io::Write as _;
 
     #[test]
-    fn packed_text_can_be_read_from_anywhere() {
+    fn compressed_content_is_readable_at_any_offset() {
         let folder = tempfile::tempdir().unwrap();
         let text: Vec<u8> = (0..50_000_u32).flat_map(u32::to_le_bytes).collect();
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_knows_files_that_have_grown() {
+    fn fingerprint_matches_a_file_that_has_grown() {
         let head = Head::of(b"first line\n");
         assert!(
             head.begins(b"first line\nsecond") && !head.begins(b"first") && !head.begins(b"other line\nxx")

@@ -134,7 +134,11 @@ impl Follower {
             },
             Ok(found) => {
                 self.leave(now);
-                Err(Trouble::fault(if found.is_dir() { "it is a folder" } else { "it is no regular file" }))
+                Err(Trouble::fault(if found.is_dir() {
+                    "the path is a directory"
+                } else {
+                    "the path is not a regular file"
+                }))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.leave(now);
@@ -302,7 +306,7 @@ impl Follower {
     ) -> io::Result<()> {
         if open_files() >= options.max_files {
             return Err(io::Error::other(format!(
-                "{} files are open already, and no more may be: raise the limit (ulimit -n, LimitNOFILE)",
+                "the limit of open files is reached ({} open); raise it with ulimit -n or LimitNOFILE",
                 open_files()
             )));
         }
@@ -358,7 +362,10 @@ impl Follower {
                     Start::At(offset) => offset,
                     Start::End => last_line(&mut content, found.size(), &head, options)?,
                     Start::Never => {
-                        self.refuse(found, Some(Trouble::fault("its old position can't be read")));
+                        self.refuse(
+                            found,
+                            Some(Trouble::fault("failed to read the file's previous position")),
+                        );
                         return Ok(());
                     }
                 };
@@ -605,11 +612,12 @@ fn last_line(content: &mut Content, size: u64, head: &[u8], options: &Options) -
 fn packed(head: &[u8]) -> Option<Trouble> {
     let text = match (Format::of(head), unsupported_format(head)) {
         (Some(_), _) => {
-            "it is compressed: set `decompression`, or leave it out by `__path_exclude__`".to_owned()
+            "the file is compressed; set `decompression`, or exclude it with `__path_exclude__`".to_owned()
         }
         (None, Some(name)) => {
             format!(
-                "it is compressed with {name}, which is not supported: exclude it with `__path_exclude__`"
+                "the file is compressed with {name}, which is not supported; exclude it with \
+                 `__path_exclude__`"
             )
         }
         (None, None) => return None,

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_files_with_the_same_time_the_name_tells_which_is_older() {
+    fn names_order_files_with_equal_times() {
         let sorted = |names: [&'static str; 2]| {
             let mut names = names;
             names.sort_by_key(|name| age(Path::new(name)));
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn older_parts_have_a_number_or_a_date() {
+    fn generation_names_have_a_number_or_a_date() {
         for other in [
             "app.log.1",
             "app.log.12.gz",

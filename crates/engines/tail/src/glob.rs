@@ -148,7 +148,7 @@ fn fits(parts: &[Part], names: &[&str]) -> bool {
 fn expand(pattern: &str, out: &mut Vec<String>) -> Result<(), &'static str> {
     let Some((before, choices, after)) = braces(pattern)? else {
         out.push(pattern.to_owned());
-        return if out.len() > MAX_PATTERNS { Err("its braces stand for too many patterns") } else { Ok(()) };
+        return if out.len() > MAX_PATTERNS { Err("the braces expand to too many patterns") } else { Ok(()) };
     };
     choices.into_iter().try_for_each(|choice| expand(&format!("{before}{choice}{after}"), out))
 }
@@ -183,7 +183,7 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
             _ => {}
         }
     }
-    if depth == 0 { Ok(None) } else { Err("a { has no }") }
+    if depth == 0 { Ok(None) } else { Err("unclosed {") }
 }
 
 /// A running search.
@@ -265,7 +265,8 @@ impl Walk<'_> {
             }
         }
         if others > 0 && self.trouble.len() < MAX_TROUBLE {
-            self.trouble.push(format!("{}: {others} names are not UTF-8, and left out", folder.display()));
+            self.trouble
+                .push(format!("{}: skipped {others} names that are not valid UTF-8", folder.display()));
         }
     }
 
@@ -283,7 +284,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn patterns_find_what_doublestar_finds() {
+    fn patterns_match_like_doublestar() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap();
         for file in ["a.log", ".b.log", "x/c.log", "x/y/d.log", "x/y/e.txt", "z/[f].log"] {
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_excluded_or_old_is_left_out() {
+    fn excluded_and_old_files_are_skipped() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         for name in ["a.log", "b.log", "c.log.gz", "old.log"] {
@@ -331,15 +332,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern_is_refused() {
-        assert!(Glob::new("/a/{b").unwrap_err().contains("a { has no }"));
+    fn invalid_patterns_are_rejected() {
+        assert!(Glob::new("/a/{b").unwrap_err().contains("unclosed {"));
         assert!(Glob::new("/a/[b").unwrap_err().contains("/a/[b"));
         assert!(Glob::new(&"{a,b}".repeat(20)).unwrap_err().contains("too many"));
     }
 
     proptest! {
         #[test]
-        fn no_pattern_panics(pattern in "[a/*?{},\\[\\]\\\\!-]{0,20}", path in "/[a/]{0,8}") {
+        fn arbitrary_patterns_do_not_panic(pattern in "[a/*?{},\\[\\]\\\\!-]{0,20}", path in "/[a/]{0,8}") {
             if let Ok(glob) = Glob::new(&pattern) {
                 let _ = glob.matches(Path::new(&path));
             }

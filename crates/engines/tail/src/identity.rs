@@ -394,7 +394,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_advanced_checkpoint_equals_one_that_is_read(
+        fn advanced_checkpoint_equals_a_freshly_read_one(
             pieces in proptest::collection::vec((1_usize..1500, 0_usize..300), 1..12),
         ) {
             let text: Vec<u8> = (0..5000_u32).flat_map(u32::to_le_bytes).collect();

@@ -240,20 +240,20 @@ mod tests {
     }
 
     #[test]
-    fn an_inode_that_was_another_file_s_says_nothing_of_this_one() {
+    fn reused_inode_does_not_match_another_files_position() {
         let folder = tempfile::tempdir().unwrap();
         let mut known = Known::new(Positions::open(folder.path()).unwrap());
         let id = |device| Id { device, inode: 7 };
         let hold = known.add("/a", "l", &Mark::new(7, Head::of(b""), 0, 0), id(1));
-        assert!(matches!(find(&mut known, "/b", id(1)), Found::Taken), "it is held open");
+        assert!(matches!(find(&mut known, "/b", id(1)), Found::Taken), "the file is held open");
         assert!(matches!(find(&mut known, "/b", id(2)), Found::Nothing), "on another device");
         drop(hold);
-        assert!(matches!(find(&mut known, "/a", id(1)), Found::Nothing), "it was empty");
+        assert!(matches!(find(&mut known, "/a", id(1)), Found::Nothing), "the file was empty");
         assert!(known.unfinished("l", "/a").is_empty());
     }
 
     #[test]
-    fn a_name_with_a_line_end_is_known_after_a_start() {
+    fn path_with_newline_is_found_after_restart() {
         let folder = tempfile::tempdir().unwrap();
         let mut known = Known::new(Positions::open(folder.path()).unwrap());
         let id = Id { device: 1, inode: 7 };
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_forgotten_a_day_after_it_has_gone_unless_it_is_read() {
+    fn missing_file_expires_after_a_day_unless_held() {
         let folder = tempfile::tempdir().unwrap();
         let mut known = Known::new(Positions::open(folder.path()).unwrap());
         let mut add = |path, inode| {

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_position_is_the_end_of_what_is_safe_without_a_gap() {
+    fn position_is_the_end_of_the_acknowledged_prefix() {
         let ledger = Ledger::new(0);
         let [a, b, c] = [1, 2, 3].map(|end| ledger.receipt(end));
         b.settle();
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_loss_the_source_goes_back_and_late_receipts_mean_nothing() {
+    fn loss_rewinds_the_source_and_ignores_late_receipts() {
         let ledger = Ledger::new(0);
         let [a, b, c] = [1, 2, 3].map(|end| ledger.receipt(end));
         a.settle();

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_read_as_people_save_them() {
+    fn lines_are_decoded_in_all_supported_encodings() {
         let expected = |lines: &[(i64, &str)]| -> Vec<(i64, String)> {
             lines.iter().map(|(time, line)| (*time, (*line).to_owned())).collect()
         };
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_is_cut_between_characters() {
+    fn long_line_is_split_at_a_character_boundary() {
         let writing = Writing::of(&[], UTF_8);
         assert_eq!(writing.cut("abü".as_bytes()), 4);
         assert_eq!(writing.cut(&"abü".as_bytes()[..3]), 2);
@@ -237,7 +237,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whole_lines_and_the_rest_are_everything(text in "[a-zü\n\r]{0,60}", split in 0_usize..60) {
+        fn splitting_at_complete_lines_preserves_all_lines(text in "[a-zü\n\r]{0,60}", split in 0_usize..60) {
             let bytes = text.as_bytes();
             let writing = Writing::of(&[], UTF_8);
             let whole = writing.whole(&bytes[..split.min(bytes.len())]);

@@ -141,7 +141,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn lines_that_are_read_again_get_their_old_times() {
+    fn reread_lines_keep_their_timestamps() {
         let mut mark = Mark::new(7, Head::of(b"x"), 0, 0);
         assert_eq!(mark.time(0, 100, 1_000), 1_000);
         assert_eq!(mark.time(100, 200, 2_000_000_000), 2_000_000_000);
@@ -152,12 +152,12 @@ mod tests {
         assert_eq!((again.limit(50), again.limit(200)), (Some(100), None));
         assert_eq!(again.time(50, 100, 9), 1_050);
         assert_eq!(again.time(150, 200, 9), 2_000_000_050);
-        assert_eq!(again.time(200, 300, 9), 2_000_000_100, "time does not go back");
+        assert_eq!(again.time(200, 300, 9), 2_000_000_100, "timestamps must not decrease");
     }
 
     proptest! {
         #[test]
-        fn times_only_grow(reads in proptest::collection::vec((1_u64..300_000, 0_i64..200_000_000), 1..30)) {
+        fn timestamps_are_monotonic(reads in proptest::collection::vec((1_u64..300_000, 0_i64..200_000_000), 1..30)) {
             let mut mark = Mark::default();
             let (mut offset, mut now, mut last) = (0, 0, -1);
             for (length, pause) in reads {
@@ -171,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_panics(text in ".*") {
+        fn arbitrary_text_does_not_panic(text in ".*") {
             let _ = Mark::parse(&text);
         }
     }

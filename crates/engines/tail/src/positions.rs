@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_cut_off_costs_only_itself() {
+    fn torn_write_loses_only_the_last_change() {
         let folder = tempfile::tempdir().unwrap();
         let mut positions = Positions::open(folder.path()).unwrap();
         assert!(positions.is_new());
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_does_not_grow_with_the_changes() {
+    fn compaction_bounds_the_file_size() {
         let folder = tempfile::tempdir().unwrap();
         let mut positions = Positions::open(folder.path()).unwrap();
         let slot = positions.add("a", "");
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_everything_is_written_anew() {
+    fn file_is_rewritten_after_a_failed_save() {
         let folder = tempfile::tempdir().unwrap();
         let place = folder.path().join("data");
         let mut positions = Positions::open(&place).unwrap();
@@ -289,7 +289,7 @@ mod tests {
             positions.set(slot, &number.to_string());
             assert!(positions.save().is_err());
         }
-        assert!(positions.changes.len() < 100, "changes do not pile up while the disk is full");
+        assert!(positions.changes.len() < 100, "changes must not accumulate while the disk is full");
         fs::remove_file(&place).unwrap();
         positions.add("b", "2");
         positions.save().unwrap();
@@ -298,7 +298,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_comes_back(about in any::<String>(), value in any::<String>()) {
+        fn arbitrary_text_round_trips(about in any::<String>(), value in any::<String>()) {
             let folder = tempfile::tempdir().unwrap();
             let mut positions = Positions::open(folder.path()).unwrap();
             positions.add(&about, &value);
@@ -307,7 +307,7 @@ mod tests {
         }
 
         #[test]
-        fn no_file_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_file_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let folder = tempfile::tempdir().unwrap();
             fs::write(folder.path().join(NAME), bytes).unwrap();
             Positions::open(folder.path()).unwrap();

@@ -195,7 +195,7 @@ const COMPRESS: &[Step] =
 const COPY: &[Step] = &[Step::Write, Step::Shift, Step::Copy, Step::Truncate];
 
 #[test]
-fn compression_during_the_first_poll_after_a_restart_loses_nothing() {
+fn compression_during_first_poll_after_restart_loses_nothing() {
     interleave(COMPRESS, true);
 }
 

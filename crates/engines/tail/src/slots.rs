@@ -67,7 +67,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_map_that_keeps_no_empty_groups(steps: Vec<(u8, Option<u8>)>) {
+        fn behaves_like_a_map_and_frees_empty_groups(steps: Vec<(u8, Option<u8>)>) {
             let (mut slots, mut map) = (Slots::new(), BTreeMap::new());
             for (number, value) in steps {
                 let slot = Slot(u32::from(number % 40));

@@ -311,5 +311,5 @@ fn text_of_classic_histograms_converted(bencher: Bencher, keep: bool) {
     bencher
         .counter(BytesCount::of_str(&body))
         .counter(ItemsCount::new(1400_usize))
-        .bench_local(|| assert_eq!(scrape(), known, "nothing is learnt again"));
+        .bench_local(|| assert_eq!(scrape(), known, "no series is learned twice"));
 }

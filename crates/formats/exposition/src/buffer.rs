@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// The error for a label name that occurs more than once with non-empty values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("label {name:?} occurs twice")]
+#[error("duplicate label {name:?}")]
 pub struct DuplicateLabel {
     /// The duplicate name.
     pub name: Box<str>,
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_come_out_in_name_order() {
+    fn sort_orders_labels_by_name() {
         let mut labels = buffer(&[("b", "2"), ("a", "1"), ("c", "")]);
         labels.sort().unwrap();
         assert_eq!(labels.iter().collect::<Vec<_>>(), [("a", "1"), ("b", "2"), ("c", "")]);
@@ -139,15 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn a_name_twice_is_refused() {
+    fn duplicate_name_is_rejected() {
         let error = buffer(&[("b", "2"), ("a", "1"), ("b", "2")]).sort().unwrap_err();
-        assert_eq!(error.to_string(), "label \"b\" occurs twice");
+        assert_eq!(error.to_string(), "duplicate label \"b\"");
     }
 
     #[test]
-    fn an_empty_value_takes_all_of_its_name_away() {
+    fn empty_value_suppresses_duplicates() {
         let mut after = buffer(&[("a", ""), ("a", "x"), ("b", "1"), ("b", "2")]);
-        assert!(after.sort().is_err(), "the next name is looked at all the same");
+        assert!(after.sort().is_err(), "later names are still checked for duplicates");
         for values in [["x", "", "y"], ["", "x", "y"], ["x", "y", ""], ["", "", "x"]] {
             let mut labels = buffer(&[("b", values[0]), ("b", values[1]), ("b", values[2]), ("c", "1")]);
             labels.sort().unwrap();
@@ -156,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_three_escapes_of_the_format_are_resolved() {
+    fn only_format_escapes_are_resolved() {
         let mut labels = LabelBuffer::default();
         labels.push_escaped("n", r#"a\"b\\n\n\t\"#);
         assert_eq!(labels.iter().next(), Some(("n", "a\"b\\n\n\\t\\")));
     }
 
     #[test]
-    fn clearing_forgets_everything() {
+    fn clear_removes_all_labels() {
         let mut labels = buffer(&[("a", "1")]);
         labels.clear();
         labels.push("b", "2");

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn help_and_type_are_read() {
+    fn parses_help_and_type() {
         let help = |family, text| Some(Entry::Help { family, text });
         let cases: [(&str, Option<Entry<'_>>); 16] = [
             ("# HELP a Some text.\n", help("a", "Some text.")),
@@ -227,14 +227,14 @@ mod tests {
     }
 
     #[test]
-    fn both_ways_to_tell_a_names_bytes_agree() {
+    fn metric_byte_check_matches_lookup_table() {
         for byte in 0..=255 {
             assert_eq!(is_metric_byte(byte), continues_metric(byte), "{byte}");
         }
     }
 
     #[test]
-    fn anything_else_is_a_comment() {
+    fn other_lines_are_plain_comments() {
         for line in [
             "#\n",
             "# \n",
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_help_and_type_are_refused() {
+    fn invalid_help_and_type_are_rejected() {
         let cases: [(&[u8], Reason); 12] = [
             (b"# HELP \n", Reason::FamilyName),
             (b"# HELP #\n", Reason::FamilyName),
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nul_right_after_the_hash_ends_the_body() {
+    fn nul_after_hash_ends_body() {
         assert_eq!(read_line(b"#x\0y\n"), Ok(Comment::EndOfBody));
         assert_eq!(read_line(b"# \0\n"), Ok(Comment::EndOfBody));
     }

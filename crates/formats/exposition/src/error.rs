@@ -64,7 +64,7 @@ pub enum Reason {
     #[error("expected HELP, TYPE, UNIT or EOF after `# `")]
     Comment,
     /// The family name in an OpenMetrics HELP, TYPE or UNIT line is not followed by a space.
-    #[error("expected a space and a text after the metric name")]
+    #[error("expected a space and text after the metric name")]
     FamilyText,
     /// An OpenMetrics body ends without `# EOF`.
     #[error("expected `# EOF` at the end of the body")]
@@ -73,7 +73,7 @@ pub enum Reason {
     #[error("unexpected data after `# EOF`")]
     AfterEof,
     /// The help text is not valid UTF-8.
-    #[error("help text is not UTF-8")]
+    #[error("help text is not valid UTF-8")]
     HelpUtf8,
     /// A NUL occurs where the format does not allow one.
     #[error("unexpected NUL")]
@@ -91,22 +91,22 @@ pub enum Reason {
     #[error("expected a quoted label value")]
     LabelValue,
     /// A label value is not valid UTF-8.
-    #[error("label value is not UTF-8")]
+    #[error("label value is not valid UTF-8")]
     ValueUtf8,
     /// A quoted metric or label name is not valid UTF-8.
-    #[error("quoted name is not UTF-8")]
+    #[error("quoted name is not valid UTF-8")]
     NameUtf8,
     /// A quoted string is unterminated.
-    #[error("quoted text without an end")]
+    #[error("unterminated quoted string")]
     Unterminated,
     /// The series has two metric names.
-    #[error("a second metric name")]
+    #[error("duplicate metric name")]
     SecondName,
     /// There is no metric name before or inside the braces.
-    #[error("no metric name")]
+    #[error("missing metric name")]
     NoName,
     /// An unquoted name contains a character such as `.` or `-`.
-    #[error("a metric name without quotes may only have letters, digits, `_` and `:`")]
+    #[error("an unquoted metric name may only contain letters, digits, `_` and `:`")]
     NameCharacter,
     /// The series has no value.
     #[error("expected a value after the metric")]
@@ -160,13 +160,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_names_line_reason_and_the_beginning_of_the_text() {
+    fn error_includes_line_reason_and_excerpt() {
         let error = SyntaxError::new(7, b"a{b='c'} 1\nnext 2\n", Reason::LabelValue);
         assert_eq!(error.to_string(), r#"line 7: expected a quoted label value in "a{b=\'c\'} 1""#);
     }
 
     #[test]
-    fn an_excerpt_is_bounded_and_shows_bytes_that_are_no_text() {
+    fn excerpt_is_truncated_and_escapes_invalid_utf8() {
         let mut long = vec![b'x'; 100];
         long[1] = 0xff;
         long[63] = 0xe2; // the excerpt ends inside a multi-byte character

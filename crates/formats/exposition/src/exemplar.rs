@@ -14,13 +14,13 @@ pub enum RefusedExemplar {
     #[error("exemplar labels have more than {MAX_EXEMPLAR_CHARS} characters")]
     TooLong,
     /// A label name occurs more than once with non-empty values.
-    #[error("exemplar label occurs twice")]
+    #[error("duplicate exemplar label")]
     DuplicateLabel,
     /// A label has a value but an empty name.
-    #[error("exemplar label without a name")]
+    #[error("exemplar label has an empty name")]
     NoName,
     /// A quoted label name is not valid UTF-8.
-    #[error("exemplar label is not UTF-8")]
+    #[error("exemplar label is not valid UTF-8")]
     NotUtf8,
 }
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_sorted_and_lose_empty_values() {
+    fn labels_are_sorted_and_empty_values_dropped() {
         let exemplar = exemplar_of([("b", "2"), ("c", ""), ("a", "1"), ("b", "")], 0.5, Some(7)).unwrap();
         assert_eq!(exemplar.labels.to_string(), r#"{a="1", b="2"}"#);
         assert_eq!((exemplar.value, exemplar.timestamp), (0.5, Some(7)));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_prometheus_would_not_store_is_refused() {
+    fn rejects_exemplars_prometheus_would_not_store() {
         assert_eq!(exemplar_of([("a", "1"), ("a", "1")], 1.0, None), Err(RefusedExemplar::DuplicateLabel));
         assert_eq!(exemplar_of([("", "1")], 1.0, None), Err(RefusedExemplar::NoName));
         assert!(exemplar_of([("", "")], 1.0, None).is_ok());

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn floats_are_written_as_go_writes_them() {
+    fn floats_are_formatted_like_go() {
         let cases = [
             (1.0, "1.0"),
             (0.0, "0.0"),

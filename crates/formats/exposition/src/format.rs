@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_are_escaped_in_the_help_of_open_metrics_only() {
+    fn help_unescapes_quotes_only_in_open_metrics() {
         let text = r#"a\nb\\n\"c\t"#;
         assert_eq!(Format::OpenMetrics { skip_created: false }.unescape_help(text), "a\nb\\n\"c\\t");
         assert_eq!(Format::PrometheusText.unescape_help(text), "a\nb\\n\\\"c\\t");

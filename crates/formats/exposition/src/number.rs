@@ -221,7 +221,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_go_reads_is_read() {
+    fn parses_values_go_accepts() {
         let cases: [(&str, f64); 26] = [
             ("0", 0.0),
             ("-0", -0.0),
@@ -257,14 +257,14 @@ mod tests {
     }
 
     #[test]
-    fn every_nan_has_the_bits_of_a_scraped_nan() {
+    fn nan_is_normalized() {
         for text in ["NaN", "nan", "NAN"] {
             assert_eq!(parse_value(text.as_bytes()).unwrap().to_bits(), NORMAL_NAN_BITS, "{text}");
         }
     }
 
     #[test]
-    fn what_go_rejects_is_rejected() {
+    fn rejects_values_go_rejects() {
         use NumberError::{Range, Syntax, Unsupported};
         let cases = [
             ("", Syntax),
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_are_whole_milliseconds_of_at_most_64_bits() {
+    fn timestamps_are_64_bit_integer_milliseconds() {
         assert_eq!(scan_timestamp(b"1700000000123\n"), Some((1_700_000_000_123, 13)));
         assert_eq!(scan_timestamp(b"-1"), None);
         assert_eq!(scan_timestamp(b"9999999999999999999"), None);
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_are_read_if_they_are_plain() {
+    fn scan_seconds_accepts_only_plain_decimals() {
         assert_eq!(scan_seconds(b"1520879607.789\n"), Some((1_520_879_607_789, 14)));
         assert_eq!(scan_seconds(b"17 # {}"), Some((17_000, 2)));
         assert_eq!(scan_seconds(b"5. "), Some((5000, 2)));
@@ -330,13 +330,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_ways_to_read_seconds_agree(text in "[0-9]{1,10}(\\.[0-9]{0,5})?") {
+        fn scan_seconds_matches_parse_value(text in "[0-9]{1,10}(\\.[0-9]{0,5})?") {
             let seconds = parse_value(text.as_bytes()).unwrap();
             prop_assert_eq!(scan_seconds(format!("{text}\n").as_bytes()), Some(((seconds * 1000.0) as i64, text.len())));
         }
 
         #[test]
-        fn every_float_survives_every_way_of_writing_it(bits in any::<u64>()) {
+        fn floats_round_trip_in_every_notation(bits in any::<u64>()) {
             let value = f64::from_bits(bits);
             prop_assume!(value.is_finite());
             for text in [format!("{value}"), format!("{value:e}"), format!("{value:.17e}")] {
@@ -345,7 +345,7 @@ mod tests {
         }
 
         #[test]
-        fn blocks_of_digits_agree_with_digits_one_by_one(text in "[0-9]{0,8}[ -:a-z\u{7f}-\u{ff}]{0,8}[0-9]{0,8}") {
+        fn digit_block_matches_scalar_parsing(text in "[0-9]{0,8}[ -:a-z\u{7f}-\u{ff}]{0,8}[0-9]{0,8}") {
             let block = *text.as_bytes().first_chunk::<8>().unwrap_or(&[b'x'; 8]);
             let count = block.iter().take_while(|byte| byte.is_ascii_digit()).count();
             let value = block[..count].iter().fold(0, |value, byte| value * 10 + u64::from(byte - b'0'));
@@ -353,7 +353,7 @@ mod tests {
         }
 
         #[test]
-        fn short_decimals_agree_with_the_standard_library(text in "-?[0-9]{1,12}(\\.[0-9]{0,10})?([eE][+-]?[0-9]{1,3})?") {
+        fn short_decimals_match_std(text in "-?[0-9]{1,12}(\\.[0-9]{0,10})?([eE][+-]?[0-9]{1,3})?") {
             let expected: f64 = text.parse().unwrap();
             let got = parse_value(text.as_bytes());
             if expected.is_infinite() {

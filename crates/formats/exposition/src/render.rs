@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn series_are_written_as_an_exporter_would() {
+    fn series_are_rendered_like_exporter_output() {
         type Case<'a> = (&'a str, &'a str, &'a [(&'a str, &'a str)], &'a str);
         let cases: [Case<'_>; 6] = [
             ("up", "", &[], "up"),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_means_what_it_was_written_from() {
+    fn rendered_series_round_trip() {
         let cases: [(&str, &[(&str, &str)]); 3] = [
             ("up", &[]),
             ("m\\n\n", &[("a", "x\"y\\z\n\\n"), ("b.\"c\\", "ü")]),
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_knows_its_identity_and_its_text() {
+    fn series_exposes_id_and_display_text() {
         let text = rendered("m", "", &[]);
         let series = text.series(b"id", MetricType::Counter);
         assert_eq!(

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn help_knows_two_escapes() {
+    fn unescape_help_resolves_two_escapes() {
         assert_eq!(unescape_help("plain \"quoted\""), "plain \"quoted\"");
         assert_eq!(unescape_help(r#"a\nb\\n\"c\"#), "a\nb\\n\\\"c\\");
         assert_eq!(unescape_help(r"\n"), "\n");

@@ -70,7 +70,7 @@ fn leaf(field: &Field, holds: Holds, value: Value<'_>) -> Result<(), Malformed> 
         | (Holds::Fixed32, Value::Fixed32(_))
         | (Holds::Fixed64 | Holds::SignedFixed64 | Holds::Double, Value::Fixed64(_)) => Ok(()),
         (Holds::Id(len), Value::Bytes(id)) if id.is_empty() || id.rest().len() == len => Ok(()),
-        (Holds::Id(_), Value::Bytes(_)) => Err(Malformed("a trace ID or span ID has the wrong length")),
+        (Holds::Id(_), Value::Bytes(_)) => Err(Malformed("invalid trace ID or span ID length")),
         (_, Value::Bytes(packed)) if field.repeated => numbers(holds, packed),
         _ => Err(Malformed("a field has the wrong wire type")),
     }
@@ -86,7 +86,7 @@ fn numbers(holds: Holds, mut packed: Reader<'_>) -> Result<(), Malformed> {
             }
             Ok(())
         }
-        _ => Err(Malformed("a list of numbers is cut off")),
+        _ => Err(Malformed("truncated packed repeated field")),
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_attribute_passes_the_short_way_that_would_fail_the_long_one(
+        fn fast_path_accepts_only_valid_attributes(
             key in "[a-z]{0,140}",
             text in "[a-zü]{0,140}",
             damage in proptest::option::of((0_usize..20, any::<u8>())),

@@ -144,7 +144,7 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
             _ => deserializer.deserialize_any(AnyScalar)?,
         };
         put(field, &scalar, out)
-            .ok_or_else(|| Error::custom(format_args!("{:?} can't be {scalar}", field.name)))
+            .ok_or_else(|| Error::custom(format_args!("invalid value {scalar} for field {:?}", field.name)))
     }
 }
 
@@ -176,7 +176,7 @@ impl Visitor<'_> for AnyScalar {
     type Value = Scalar;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a text or a number")
+        f.write_str("a string or a number")
     }
 
     fn visit_unit<E>(self) -> Result<Scalar, E> {

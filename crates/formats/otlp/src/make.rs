@@ -299,7 +299,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_is_made_is_right() {
+    fn encoded_metrics_are_valid_otlp() {
         let mut pairs = Pairs::default();
         pairs.push("a", &1.into());
         let span = Span { start: 1, end: 2 };
@@ -333,7 +333,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_value_is_in_its_bucket(values in prop::collection::vec(1e-9_f64..1e9, 1..200), max_size in 2_usize..200) {
+        fn exponential_histogram_counts_each_value_in_its_bucket(values in prop::collection::vec(1e-9_f64..1e9, 1..200), max_size in 2_usize..200) {
             let mut histogram = Exponential { max_size, ..Exponential::default() };
             values.iter().for_each(|value| histogram.observe(*value));
             prop_assert!(histogram.counts.len() <= max_size);

@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_changed_stays_as_it_came() {
+    fn unedited_message_is_written_unchanged() {
         let content = message(&[("a", 1.into())]);
         let mut message = Message::new(&content);
         assert_eq!((message.text(5).as_ref(), message.number(10)), ("name", 3));
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_are_replaced_added_and_taken_away_in_place() {
+    fn attributes_are_replaced_added_and_removed_in_place() {
         let content = message(&[("a", 1.into()), ("b", "x".into())]);
         let mut edited = Message::new(&content);
         edited.set_attribute(9, "a", &Value::Bool(true));
@@ -435,7 +435,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn edits_come_to_the_same_whether_or_not_it_is_open(
+        fn edits_give_same_result_for_open_and_closed_messages(
             edits in proptest::collection::vec((any::<bool>(), "[a-d]", any::<i64>()), 0..6),
             known in 0_usize..3,
         ) {
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_written_in_the_order_of_their_numbers_and_defaults_are_left_out() {
+    fn fields_are_written_in_numeric_order_without_defaults() {
         let mut edited = Message::default();
         edited.set(10, Some(Raw::Number(3)));
         edited.set(5, Some(Raw::Bytes(b"name"[..].into())));

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_found_behind_all_kinds_of_others() {
+    fn seek_skips_fields_of_every_wire_type() {
         let mut message = Vec::new();
         write::number(1, 300, &mut message);
         write::fixed64(2, 7, &mut message);

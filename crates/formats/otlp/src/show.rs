@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn all_kinds_can_be_read() {
+    fn renders_spans_logs_and_metrics() {
         let resource = r#""resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}}]}"#;
         let span = r#"{"name":"GET /","spanId":"00000000000000a1","startTimeUnixNano":"5000000","endTimeUnixNano":"7500000","status":{"code":2}}"#;
         let found = read(

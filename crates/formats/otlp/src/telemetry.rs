@@ -97,7 +97,7 @@ impl Telemetry {
                 match check::check(&mended, schema) {
                     Ok(items) => (mended.into(), items),
                     Err(Fault::Malformed(error)) => return Err(error),
-                    Err(Fault::Text) => return Err(Malformed("a text is no UTF-8")),
+                    Err(Fault::Text) => return Err(Malformed("a string is not valid UTF-8")),
                 }
             }
         };

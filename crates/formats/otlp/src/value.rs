@@ -298,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_written_as_go_writes_them() {
+    fn values_are_formatted_like_go() {
         let map =
             vec![("b".into(), Value::Int(-1)), ("a".into(), Value::List(vec![Value::Empty, "x".into()]))];
         for (value, text) in [

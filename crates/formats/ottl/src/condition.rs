@@ -101,7 +101,7 @@ impl Test {
             }
             Self::Call(call) => match call.eval(view)? {
                 Datum::Plain(Value::Bool(flag)) => Ok(flag),
-                other => other.is_no("true or false from a function that is a condition"),
+                other => other.is_no("a boolean from a function used as a condition"),
             },
             Self::Not(test) => test.holds(view).map(|flag| !flag),
             Self::All(tests) => {

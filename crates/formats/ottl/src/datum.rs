@@ -85,27 +85,23 @@ impl<'v> Datum<'v> {
 
     /// Converts to an attribute value, rejecting other types.
     pub(crate) fn into_value(self) -> Result<Value<'v>, RunError> {
-        if let Self::Plain(value) = self { Ok(value) } else { self.is_no("what an attribute can hold") }
+        if let Self::Plain(value) = self { Ok(value) } else { self.is_no("a valid attribute value") }
     }
 
     pub(crate) fn into_text(self) -> Result<Cow<'v, str>, RunError> {
-        if let Self::Plain(Value::Text(text)) = self { Ok(text) } else { self.is_no("a text") }
+        if let Self::Plain(Value::Text(text)) = self { Ok(text) } else { self.is_no("a string") }
     }
 
     pub(crate) fn into_int(self) -> Result<i64, RunError> {
-        if let Self::Plain(Value::Int(number)) = self { Ok(number) } else { self.is_no("a whole number") }
+        if let Self::Plain(Value::Int(number)) = self { Ok(number) } else { self.is_no("an integer") }
     }
 
     pub(crate) fn into_double(self) -> Result<f64, RunError> {
-        if let Self::Plain(Value::Double(number)) = self {
-            Ok(number)
-        } else {
-            self.is_no("a number with a fraction")
-        }
+        if let Self::Plain(Value::Double(number)) = self { Ok(number) } else { self.is_no("a float") }
     }
 
     pub(crate) fn into_flag(self) -> Result<bool, RunError> {
-        if let Self::Plain(Value::Bool(flag)) = self { Ok(flag) } else { self.is_no("true or false") }
+        if let Self::Plain(Value::Bool(flag)) = self { Ok(flag) } else { self.is_no("a boolean") }
     }
 
     pub(crate) fn into_map(self) -> Result<Pairs<'v>, RunError> {
@@ -133,7 +129,7 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Text(text)) => text.clone(),
             Self::Plain(Value::Bytes(bytes)) => otlp::hex(bytes).into(),
             Self::Plain(Value::Double(number)) if !number.is_finite() => {
-                return Err("this number can't be written as a text".into());
+                return Err("cannot convert a non-finite number to a string".into());
             }
             Self::Plain(value) => {
                 let mut json = String::new();
@@ -145,7 +141,7 @@ impl<'v> Datum<'v> {
             // A list of numbers, as in the reference implementation. `trace_id.string` is the readable form.
             Self::TraceId(id) => numbers(id),
             Self::SpanId(id) => numbers(id),
-            Self::Messages(_) => return self.is_no("what can be written as a text"),
+            Self::Messages(_) => return self.is_no("a value convertible to a string"),
         }))
     }
 
@@ -166,9 +162,9 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Int(number)) => *number as f64,
             Self::Plain(Value::Double(number)) => *number,
             Self::Plain(Value::Bool(flag)) => f64::from(u8::from(*flag)),
-            Self::Plain(Value::Text(text)) => {
-                text.parse().map_err(|_| format!("{text:.40?} is no number", text = model::Short(&text)))?
-            }
+            Self::Plain(Value::Text(text)) => text
+                .parse()
+                .map_err(|_| format!("{text:.40?} is not a number", text = model::Short(&text)))?,
             _ => return self.is_no("a number"),
         }))
     }
@@ -183,12 +179,10 @@ impl<'v> Datum<'v> {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => true,
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => false,
                 _ => {
-                    return Err(
-                        format!("{text:.40?} is neither true nor false", text = model::Short(&text)).into()
-                    );
+                    return Err(format!("{text:.40?} is not a boolean", text = model::Short(&text)).into());
                 }
             },
-            _ => return self.is_no("true or false"),
+            _ => return self.is_no("a boolean"),
         }))
     }
 
@@ -200,7 +194,7 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Int(number)) => number.to_be_bytes().to_vec(),
             Self::Plain(Value::Double(number)) => number.to_be_bytes().to_vec(),
             Self::Plain(Value::Bool(flag)) => vec![u8::from(*flag)],
-            _ => return self.is_no("what can be written as bytes"),
+            _ => return self.is_no("a value convertible to bytes"),
         })
     }
 }
@@ -216,10 +210,10 @@ pub(crate) type Pairs<'v> = Vec<(Cow<'v, str>, Value<'v>)>;
 pub(crate) fn kind(value: &Value<'_>) -> &'static str {
     match value {
         Value::Empty => "nil",
-        Value::Text(_) => "a text",
-        Value::Bool(_) => "a truth value",
-        Value::Int(_) => "a whole number",
-        Value::Double(_) => "a number with a fraction",
+        Value::Text(_) => "a string",
+        Value::Bool(_) => "a boolean",
+        Value::Int(_) => "an integer",
+        Value::Double(_) => "a float",
         Value::Bytes(_) => "bytes",
         Value::List(_) => "a list",
         Value::Map(_) => "a map",

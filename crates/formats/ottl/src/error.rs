@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 /// An invalid statement or condition. The message is worded to follow a prefix such as `statement 3: `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{place}column {column}: {message}")]
+#[error("{location}column {column}: {message}")]
 pub struct Error {
     /// Identifies the statement or condition if several were parsed.
-    place: String,
+    location: String,
     /// The 1-based column, in characters.
     pub column: usize,
     /// The description of the error.
@@ -17,7 +17,7 @@ pub struct Error {
 impl Error {
     /// Attributes the error to item `number` of a list.
     pub(crate) fn of(self, what: &str, number: usize) -> Self {
-        Self { place: format!("{what} {number}, "), ..self }
+        Self { location: format!("{what} {number}, "), ..self }
     }
 }
 
@@ -36,7 +36,7 @@ impl Fault {
     /// Converts the byte offset to a column of `text`.
     pub(crate) fn in_text(self, text: &str) -> Error {
         let before = text.char_indices().take_while(|(at, _)| *at < self.at).count();
-        Error { place: String::new(), column: before + 1, message: self.message }
+        Error { location: String::new(), column: before + 1, message: self.message }
     }
 }
 

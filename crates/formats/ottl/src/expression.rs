@@ -73,7 +73,7 @@ impl Compiler {
             .iter()
             .flat_map(|(prefix, names)| names.iter().map(move |name| format!("{prefix}{name}")));
         let known: Vec<String> = known.collect();
-        let message = format!("the context `{}` knows no `{name}`", self.context.name());
+        let message = format!("unknown name `{name}` in the `{}` context", self.context.name());
         Err(Fault::new(at, suggesting(message, name, known.iter().map(String::as_str))))
     }
 
@@ -143,7 +143,9 @@ impl Expression {
 
 impl Converter {
     pub(crate) fn eval<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let Does::Yield(function) = self.row.does else { return Err("this function yields no value".into()) };
+        let Does::Yield(function) = self.row.does else {
+            return Err("this function does not return a value".into());
+        };
         let mut datum = function(&self.arguments, view)?;
         for key in &self.keys {
             datum = strictly_below(datum, key, view)?;
@@ -160,12 +162,12 @@ fn strictly_below<'v>(datum: Datum<'v>, key: &'v Key, view: View<'_, 'v>) -> Res
             let found = pairs.into_iter().find(|(other, _)| *other == name);
             found
                 .map(|(_, value)| Datum::Plain(value))
-                .ok_or_else(|| format!("the result has no {name:?}").into())
+                .ok_or_else(|| format!("the result has no key {name:?}").into())
         }
         Datum::Plain(Value::List(mut values)) => {
             let index = key.index(values.len(), view)?;
             Ok(Datum::Plain(values.swap_remove(index)))
         }
-        other => other.is_no("a list or a map before a key"),
+        other => other.is_no("a list or a map to index"),
     }
 }

@@ -174,7 +174,7 @@ pub(crate) fn find(name: &str, context: Context) -> Result<&'static Row, String>
         Some(row) => {
             let known: Vec<String> = row.contexts.iter().map(|other| format!("`{}`", other.name())).collect();
             Err(format!(
-                "`{name}` is only known in the context {}, not in `{}`",
+                "`{name}` is available only in the context {}, not in `{}`",
                 known.join(" or "),
                 context.name()
             ))
@@ -183,7 +183,7 @@ pub(crate) fn find(name: &str, context: Context) -> Result<&'static Row, String>
             Some(reason) => format!("`{name}` is not supported: {reason}"),
             None => {
                 let known = rows().filter(|row| row.is_in(context)).map(|row| row.name);
-                suggesting(format!("there is no function `{name}`"), name, known)
+                suggesting(format!("unknown function `{name}`"), name, known)
             }
         }),
     }

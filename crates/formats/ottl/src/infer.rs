@@ -47,8 +47,13 @@ pub fn infer<'t>(
         }
     }
     let Some(lowest) = lowest else {
-        let fault =
-            Fault::new(0, format!("no path says what it works on, as in `{}.attributes`", item(kind).name()));
+        let fault = Fault::new(
+            0,
+            format!(
+                "cannot infer the context: no path has a context prefix, such as `{}.attributes`",
+                item(kind).name()
+            ),
+        );
         return Err(fault.in_text(""));
     };
     let knows = |context: Context| texts.iter().all(|(.., names)| names.unknown(context).is_none());
@@ -61,10 +66,11 @@ pub fn infer<'t>(
         || {
             let first = texts.iter().find_map(|(what, number, text, names)| {
                 let (at, name) = names.unknown(lowest)?;
-                let message = format!("neither `{}` nor a context below it knows `{name}`", lowest.name());
+                let message =
+                    format!("`{name}` is not defined in `{}` or any context below it", lowest.name());
                 Some(Fault::new(at, message).in_text(text).of(what, *number))
             });
-            Err(first.unwrap_or_else(|| Fault::new(0, "no context fits").in_text("")))
+            Err(first.unwrap_or_else(|| Fault::new(0, "no context matches").in_text("")))
         },
         Ok,
     )
@@ -92,10 +98,12 @@ fn named(path: &Path, kind: Kind) -> Result<Context, Fault> {
         let known: Vec<&str> =
             Context::ALL.iter().filter(|c| c.is_in(kind)).map(|context| context.name()).collect();
         let message = match Context::named(first).filter(|_| path.fields.len() > 1) {
-            Some(_) => format!("{} have no `{first}`, only {}", kind.name(), known.join(", ")),
+            Some(_) => {
+                format!("{} have no context `{first}`; expected one of {}", kind.name(), known.join(", "))
+            }
             None => {
                 let own = item(kind).name();
-                format!("`{name}` has to begin with what it belongs to, as in `{own}.{name}`")
+                format!("`{name}` must start with a context name, such as `{own}.{name}`")
             }
         };
         Fault::new(path.at, message)

@@ -29,7 +29,7 @@ impl std::fmt::Display for Token<'_> {
             }
             Self::Bytes(digits) => write!(f, "`0x{digits:.40}`"),
             Self::Sign(sign) => write!(f, "`{sign}`"),
-            Self::End => f.write_str("the end"),
+            Self::End => f.write_str("end of input"),
         }
     }
 }
@@ -60,7 +60,7 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
         |from: usize, is_it: fn(&u8) -> bool| text.as_bytes()[from..].iter().take_while(|b| is_it(b)).count();
     let first = text.as_bytes()[0];
     if first == b'"' {
-        let len = text_len(text).ok_or("a text without its closing quote")?;
+        let len = text_len(text).ok_or("unterminated string literal")?;
         return Ok((Token::Text(&text[..len]), len));
     }
     if first.is_ascii_alphabetic() {
@@ -89,8 +89,8 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     }
     match SIGNS.iter().find(|sign| text.starts_with(**sign)) {
         Some(sign) => Ok((Token::Sign(sign), sign.len())),
-        None if first == b'\'' => Err("texts stand in double quotes".to_owned()),
-        None => Err(format!("{:?} has no meaning here", text.chars().next().unwrap_or_default())),
+        None if first == b'\'' => Err("strings must use double quotes".to_owned()),
+        None => Err(format!("unexpected character {:?}", text.chars().next().unwrap_or_default())),
     }
 }
 
@@ -116,7 +116,7 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String, String> {
         bytes.extend_from_slice(plain.as_bytes());
         let letter = escape.chars().next().unwrap_or_default();
         rest = unescape(escape, letter, &mut bytes)
-            .ok_or_else(|| format!("`\\{letter}` is no escape: a backslash is written `\\\\`"))?;
+            .ok_or_else(|| format!("invalid escape `\\{letter}`: write a backslash as `\\\\`"))?;
     }
     bytes.extend_from_slice(rest.as_bytes());
     Ok(String::from_utf8(bytes)

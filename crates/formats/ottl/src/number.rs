@@ -42,7 +42,7 @@ pub(crate) fn combined(left: &Datum<'_>, sign: char, right: &Datum<'_>) -> Resul
         }
         (Duration(left), Duration(right)) if sign == '+' => Ok(Duration(left.wrapping_add(*right))),
         (Duration(left), Duration(right)) if sign == '-' => Ok(Duration(left.wrapping_sub(*right))),
-        _ => Err(format!("`{sign}` can't be used with {} and {}", left.kind(), right.kind()).into()),
+        _ => Err(format!("cannot apply `{sign}` to {} and {}", left.kind(), right.kind()).into()),
     }
 }
 

@@ -18,7 +18,7 @@ const KEYWORDS: [&str; 6] = ["nil", "not", "or", "and", "true", "false"];
 pub(crate) fn statement(text: &str) -> Result<Statement, Fault> {
     let mut parser = Parser::new(text)?;
     let statement = parser.statement()?;
-    parser.end("`where` or the end")?;
+    parser.end("`where` or end of input")?;
     Ok(statement)
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn statement(text: &str) -> Result<Statement, Fault> {
 pub(crate) fn condition(text: &str) -> Result<Logic, Fault> {
     let mut parser = Parser::new(text)?;
     let condition = parser.or()?;
-    parser.end("`and`, `or` or the end")?;
+    parser.end("`and`, `or` or end of input")?;
     Ok(condition)
 }
 
@@ -76,7 +76,7 @@ impl<'t> Parser<'t> {
     fn expected<T>(&self, what: &str) -> Result<T, Fault> {
         let rest = self.tokens.get(self.next..).unwrap_or_default();
         if rest.iter().any(|(_, token)| *token == Token::Sign("=>")) {
-            return Err(Fault::new(self.at(), "functions of one's own (`=>`) are not supported"));
+            return Err(Fault::new(self.at(), "lambda functions (`=>`) are not supported"));
         }
         Err(Fault::new(self.at(), format!("expected {what}, found {}", self.peek())))
     }
@@ -84,7 +84,7 @@ impl<'t> Parser<'t> {
     /// Runs `read` one nesting level deeper, enforcing the depth limit.
     fn within<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.depth == MAX_DEPTH {
-            return Err(Fault::new(self.at(), format!("more than {MAX_DEPTH} levels within each other")));
+            return Err(Fault::new(self.at(), format!("more than {MAX_DEPTH} levels of nesting")));
         }
         self.depth += 1;
         let read = read(self);
@@ -94,21 +94,17 @@ impl<'t> Parser<'t> {
 
     fn statement(&mut self) -> Result<Statement, Fault> {
         let at = self.at();
-        let Token::Word(name) = self.peek() else { return self.expected("the name of a function") };
+        let Token::Word(name) = self.peek() else { return self.expected("a function name") };
         if KEYWORDS.contains(&name) || self.peek_at(1) != Token::Sign("(") {
-            return Err(Fault::new(
-                at,
-                format!("expected a function to call, as in `set(…)`, found `{name}`"),
-            ));
+            return Err(Fault::new(at, format!("expected a function call such as `set(…)`, found `{name}`")));
         }
         if name.starts_with(|letter: char| letter.is_ascii_uppercase()) {
-            let message =
-                format!("`{name}` only yields a value; a statement begins with a function that edits");
+            let message = format!("`{name}` is a converter; a statement must start with an editor");
             return Err(Fault::new(at, message));
         }
         let edit = self.call(name)?;
         if let Some(key) = edit.keys.first() {
-            return Err(Fault::new(key.at, format!("`{name}` yields nothing that could have keys")));
+            return Err(Fault::new(key.at, format!("`{name}` returns no value and cannot be indexed")));
         }
         let condition = if self.take(Token::Word("where")) { Some(self.or()?) } else { None };
         Ok(Statement { edit, condition })
@@ -153,7 +149,7 @@ impl<'t> Parser<'t> {
         match left.is {
             _ if self.peek() == Token::Sign("=") => self.expected("`==`"),
             Is::Bool(_) | Is::Call(_) => Ok(Logic::Plain(left)),
-            _ => self.expected("a comparison, as in `… == true`"),
+            _ => self.expected("a comparison such as `… == true`"),
         }
     }
 
@@ -185,7 +181,7 @@ impl<'t> Parser<'t> {
             Token::Word(flag @ ("true" | "false")) => Is::Bool(flag == "true"),
             Token::Text(quoted) => Is::Text(unquoted(quoted).map_err(|message| Fault::new(at, message))?),
             Token::Bytes(digits) => Is::Bytes(bytes(digits).ok_or_else(|| {
-                Fault::new(at, format!("`0x{digits}` has half a byte: write two digits for each"))
+                Fault::new(at, format!("`0x{digits}` has an odd number of digits: write two digits per byte"))
             })?),
             Token::Word(name) if self.is_name(name) => Is::Name(name.to_owned()),
             Token::Sign("[") => {
@@ -233,7 +229,7 @@ impl<'t> Parser<'t> {
             pairs.push((key, self.value()?));
             self.sign(",");
         }
-        self.need("}", "a key in quotes or ")?;
+        self.need("}", "a quoted key or ")?;
         Ok(pairs)
     }
 
@@ -253,7 +249,7 @@ impl<'t> Parser<'t> {
         if self.signs > MAX_SIGNS {
             return Err(Fault::new(
                 self.at(),
-                format!("more than {MAX_SIGNS} calculations in one statement"),
+                format!("more than {MAX_SIGNS} arithmetic operators in one statement"),
             ));
         }
         self.next += 1;
@@ -300,17 +296,18 @@ impl<'t> Parser<'t> {
                 self.next += 1;
                 Is::Int(
                     int(digits)
-                        .ok_or_else(|| Fault::new(at, format!("`{digits}` is no number of 64 bits")))?,
+                        .ok_or_else(|| Fault::new(at, format!("`{digits}` is not a 64-bit integer")))?,
                 )
             }
             Token::Double(digits) => {
                 self.next += 1;
-                Is::Double(digits.parse().map_err(|_| Fault::new(at, format!("`{digits}` is no number")))?)
+                Is::Double(digits.parse().map_err(|_| Fault::new(at, format!("`{digits}` is not a number")))?)
             }
             Token::Word(name) if !KEYWORDS.contains(&name) && self.peek_at(1) == Token::Sign("(") => {
                 let is_editor = name.starts_with(|letter: char| letter.is_ascii_lowercase());
                 if is_editor {
-                    let message = format!("`{name}` yields no value: functions that do begin with a capital");
+                    let message =
+                        format!("`{name}` returns no value: converter names start with an uppercase letter");
                     return Err(Fault::new(at, message));
                 }
                 Is::Call(self.call(name)?)
@@ -328,7 +325,7 @@ impl<'t> Parser<'t> {
             let at = self.at();
             let Token::Word(name) = self.peek() else { return self.expected("a name") };
             if name.contains(|letter: char| letter.is_ascii_uppercase()) {
-                return Err(Fault::new(at, format!("names of paths have no capitals, found `{name}`")));
+                return Err(Fault::new(at, format!("path names must be lowercase, found `{name}`")));
             }
             self.next += 1;
             fields.push(Field { at, name: name.to_owned(), keys: self.keys()? });

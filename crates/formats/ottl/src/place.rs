@@ -62,8 +62,8 @@ pub(crate) enum Key {
 
 /// Paths of the reference implementation that are unsupported.
 const UNSUPPORTED: [(&str, &str); 2] = [
-    ("schema_url", "the address of the schema can't be read or changed"),
-    ("otelcol", "what is known about the request can't be read (the reference has it switched off)"),
+    ("schema_url", "the schema URL cannot be read or modified"),
+    ("otelcol", "request metadata is not available (also disabled in the reference implementation)"),
 ];
 
 impl Place {
@@ -78,12 +78,14 @@ impl Place {
         let name = if skipped > 0 { &name[first.name.len() + 1..] } else { &name };
         let last = rest.last().unwrap_or(first);
         if let Some(field) = path.fields.iter().rev().skip(1).find(|field| !field.keys.is_empty()) {
-            return Err(Fault::new(field.keys[0].at, "keys can only stand at the end of a path"));
+            return Err(Fault::new(field.keys[0].at, "keys are allowed only at the end of a path"));
         }
         let keys = last.keys.iter().map(|key| Key::compile(key, compiler)).collect::<Result<Vec<_>, _>>()?;
         if name == "cache" {
             if group != groups[0].0 {
-                let message = format!("there is one cache here: write `cache`, not `{group}.cache`");
+                let message = format!(
+                    "only the cache of the current context is available: write `cache`, not `{group}.cache`"
+                );
                 return Err(Fault::new(path.at, message));
             }
             return Ok(Self { part, access: None, keys, name: "cache" });
@@ -95,10 +97,10 @@ impl Place {
             Access::Attributes(_) | Access::Value(_) | Access::TraceState => {}
             Access::Point(crate::fields::OfPoint::Attributes) => {}
             _ if keys.is_empty() => {}
-            _ => return Err(Fault::new(last.keys[0].at, format!("`{name}` has no keys"))),
+            _ => return Err(Fault::new(last.keys[0].at, format!("`{name}` cannot be indexed"))),
         }
         if *access == Access::TraceState && !matches!(keys.as_slice(), [] | [Key::Name(_)]) {
-            return Err(Fault::new(last.keys[0].at, "`trace_state` takes one key in quotes"));
+            return Err(Fault::new(last.keys[0].at, "`trace_state` takes one string literal as its key"));
         }
         Ok(Self { part, access: Some(*access), keys, name })
     }
@@ -125,7 +127,7 @@ fn unknown(path: &Path, name: &str, group: &str, context: Context) -> Fault {
     if path.fields.len() > 1 && elsewhere && first.name != group {
         let known: Vec<String> = groups.iter().map(|(name, ..)| format!("`{name}`")).collect();
         let message = format!(
-            "`{}` is not known in the context `{}`, only {}",
+            "`{}` is not available in the context `{}`; expected one of {}",
             first.name,
             context.name(),
             known.join(", ")
@@ -135,10 +137,10 @@ fn unknown(path: &Path, name: &str, group: &str, context: Context) -> Fault {
     if let Some((map, key)) = name.split_once('.').filter(|(map, _)| matches!(*map, "attributes" | "cache")) {
         return Fault::new(
             path.at,
-            format!("keys stand in brackets: write `{map}[\"{key}\"]`, not `{map}.{key}`"),
+            format!("keys require brackets: write `{map}[\"{key}\"]`, not `{map}.{key}`"),
         );
     }
-    let message = format!("`{group}` has no `{name}`");
+    let message = format!("`{group}` has no field `{name}`");
     let fields = groups.iter().find(|(name, ..)| *name == group).map_or(&[][..], |(.., fields)| fields);
     let starts = groups.iter().map(|(name, ..)| *name).filter(|_| path.fields.len() > 1);
     let own = fields.iter().map(|(known, _)| (name, *known));
@@ -155,7 +157,7 @@ impl Key {
         Ok(match &key.is {
             Is::Text(name) => Self::Name(name.as_str().into()),
             Is::Int(index) => Self::Index(*index),
-            Is::Double(_) => return Err(Fault::new(key.at, "a key is a text or a whole number")),
+            Is::Double(_) => return Err(Fault::new(key.at, "a key must be a string or an integer")),
             _ => Self::Computed(compiler.expression(key)?),
         })
     }
@@ -164,7 +166,7 @@ impl Key {
     pub(crate) fn name<'v>(&'v self, view: View<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
         match self {
             Self::Name(name) => Ok(Cow::Borrowed(name)),
-            Self::Index(_) => Err("maps have texts as keys, not numbers".into()),
+            Self::Index(_) => Err("a map key must be a string, not a number".into()),
             Self::Computed(key) => key.eval(view)?.into_text(),
         }
     }
@@ -172,12 +174,12 @@ impl Key {
     /// Evaluates the key as an index into a list of length `len`.
     pub(crate) fn index<'v>(&'v self, len: usize, view: View<'_, 'v>) -> Result<usize, RunError> {
         let index = match self {
-            Self::Name(_) => return Err("lists have numbers as keys, not texts".into()),
+            Self::Name(_) => return Err("a list index must be a number, not a string".into()),
             Self::Index(index) => *index,
             Self::Computed(key) => key.eval(view)?.into_int()?,
         };
         let index = usize::try_from(index).ok().filter(|index| *index < len);
-        index.ok_or_else(|| format!("a list of {len} has no such place").into())
+        index.ok_or_else(|| format!("index out of bounds for a list of length {len}").into())
     }
 }
 
@@ -200,7 +202,7 @@ pub(crate) fn descend<'v>(
                 let index = key.index(values.len(), view)?;
                 values.swap_remove(index)
             }
-            other => return Err(format!("{} has no keys", crate::datum::kind(&other)).into()),
+            other => return Err(format!("{} cannot be indexed", crate::datum::kind(&other)).into()),
         };
     }
     Ok(Datum::Plain(value))
@@ -234,7 +236,7 @@ pub(crate) fn put<'v>(
                 let index = key.index(values.len(), view)?;
                 &mut values[index]
             }
-            other => return Err(format!("{} has no keys", crate::datum::kind(other)).into()),
+            other => return Err(format!("{} cannot be indexed", crate::datum::kind(other)).into()),
         };
     }
     *root = value;
@@ -252,7 +254,7 @@ fn begin<'v>(key: &'v Key, view: View<'_, 'v>) -> Result<Value<'v>, RunError> {
         },
     };
     if !(0..MAX_NEW_LIST).contains(&index) {
-        return Err(format!("a new list can't have a place {index}").into());
+        return Err(format!("index {index} is out of range for a new list").into());
     }
     Ok(Value::List(vec![Value::Empty; index as usize + 1]))
 }

@@ -40,7 +40,7 @@ impl Place {
             Access::TraceState => self.trace_state(message),
             Access::EventIndex => match view.scratch.event {
                 Some(index) => (index as i64).into(),
-                None => return Err("nobody said which event of its span it is".into()),
+                None => return Err("the span event index is not set".into()),
             },
             Access::Metric(field) => self.metric(field, view),
             Access::Point(field) => return self.point(field, view),

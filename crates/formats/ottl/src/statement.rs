@@ -46,7 +46,7 @@ impl Statement {
     /// Returns an error if a function, an arithmetic operation or a conversion fails. The record is then
     /// unchanged.
     pub fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<bool, RunError> {
-        let Does::Edit(function) = self.row.does else { return Err("this function changes nothing".into()) };
+        let Does::Edit(function) = self.row.does else { return Err("this function is not an editor".into()) };
         if !self.condition.holds(View { entry, scratch })? {
             return Ok(false);
         }

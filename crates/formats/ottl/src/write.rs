@@ -54,7 +54,11 @@ impl Place {
                 let text = datum.into_text()?;
                 let id = from_hex(&text).filter(|id| id.len() == len);
                 let id = id.ok_or_else(|| {
-                    format!("{text:.40?} has not {} hexadecimal digits", 2 * len, text = model::Short(&text))
+                    format!(
+                        "{text:.40?} must have {} hexadecimal digits",
+                        2 * len,
+                        text = model::Short(&text)
+                    )
                 })?;
                 set_id(message, number, &id);
             }
@@ -76,7 +80,7 @@ impl Place {
             }
             Access::Messages(number) => put_messages(message, number, self.name, datum)?,
             Access::TraceState => self.put_trace_state(message, datum)?,
-            _ => return Err("the number of an event can't be changed".into()),
+            _ => return Err("the event index is read-only".into()),
         }
         Ok(())
     }
@@ -141,7 +145,7 @@ impl Place {
             let view = View { entry, scratch };
             let mut root = view.message(self.part).value(number).unwrap_or_default();
             if !matches!(root, Value::Map(_) | Value::List(_)) {
-                return Err(format!("{} has no keys", crate::datum::kind(&root)).into());
+                return Err(format!("{} cannot be indexed", crate::datum::kind(&root)).into());
             }
             put(&mut root, &self.keys, value, view)?;
             value = root;
@@ -188,7 +192,7 @@ impl Place {
                 data.set(3, Some(Raw::Number(is_monotonic.into())));
             }
             OfMetric::DataPoints if self.part == Part::Metric => {
-                return Err("the points of a metric can't be replaced while one of them is edited".into());
+                return Err("cannot replace the data points of a metric while editing one of them".into());
             }
             OfMetric::DataPoints => put_messages(&mut data, 1, points::names(shape), datum)?,
         }
@@ -204,7 +208,7 @@ impl Place {
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
         let Some(number) = points::number(field, entry.shape) else {
-            return Err(format!("{} have no `{}`", points::names(entry.shape), self.name).into());
+            return Err(format!("{} have no field `{}`", points::names(entry.shape), self.name).into());
         };
         if field == OfPoint::Attributes {
             return self.put_attributes(number, entry, scratch, datum);
@@ -257,7 +261,7 @@ const MAX_LEVELS: usize = 28;
 fn check_levels(value: &Value<'_>, left: usize) -> Result<(), RunError> {
     match value {
         Value::List(_) | Value::Map(_) if left == 0 => {
-            Err(format!("a value has more than {MAX_LEVELS} levels of lists and maps").into())
+            Err(format!("a value has more than {MAX_LEVELS} levels of nested lists and maps").into())
         }
         Value::List(values) => values.iter().try_for_each(|value| check_levels(value, left - 1)),
         Value::Map(pairs) => pairs.iter().try_for_each(|(_, value)| check_levels(value, left - 1)),
@@ -295,7 +299,7 @@ fn signed(number: i64) -> u64 {
 /// Parses a span kind in the form `SPAN_KIND_SERVER` or `Server`.
 fn kind(text: &str, is_long: bool) -> Result<u64, RunError> {
     let found = (0..SPAN_KINDS.len() as u64).find(|number| kind_name(*number, is_long) == text);
-    found.ok_or_else(|| format!("{text:.40?} is no kind of span", text = model::Short(&text)).into())
+    found.ok_or_else(|| format!("{text:.40?} is not a span kind", text = model::Short(&text)).into())
 }
 
 fn id(datum: &Datum<'_>, len: usize) -> Result<Vec<u8>, RunError> {

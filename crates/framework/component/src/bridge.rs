@@ -128,7 +128,7 @@ impl<B: Bridge> Consume<B::From> for Entrance<B> {
         }
         if !stage.told.swap(true, Ordering::Relaxed) {
             let (component_id, items) = (&*stage.id, B::From::ITEMS);
-            tracing::warn!(component_id, "{items} come that {} can't take; they are dropped", B::NAME);
+            tracing::warn!(component_id, items, component = B::NAME, "dropping data of an unsupported kind");
         }
         B::From::settle(data);
     }

@@ -50,17 +50,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_gets_the_labels_of_its_target() {
-        let target = Target([("host", "a"), ("rack", "1"), ("room", "2")].into_iter().collect());
+    fn adds_labels_of_the_matching_target() {
+        let target = Target([("host", "a"), ("rack", "1"), ("zone", "2")].into_iter().collect());
         let enrich = |copied: &[&str], labels: &[(&str, &str)]| {
             let copied: Vec<String> = copied.iter().map(|name| (*name).to_owned()).collect();
             let enrichment = Enrichment::new(std::slice::from_ref(&target), "host", "node", &copied);
             enrichment.enriched(&labels.iter().copied().collect()).to_string()
         };
-        assert_eq!(enrich(&[], &[("node", "a")]), r#"{host="a", node="a", rack="1", room="2"}"#);
+        assert_eq!(enrich(&[], &[("node", "a")]), r#"{host="a", node="a", rack="1", zone="2"}"#);
         assert_eq!(enrich(&["rack"], &[("node", "a"), ("rack", "0")]), r#"{node="a", rack="1"}"#);
         assert_eq!(enrich(&[], &[("node", "b")]), r#"{node="b"}"#);
-        let same = Enrichment::new(&[target], "host", "", &["room".to_owned()]);
-        assert_eq!(same.enriched(&[("host", "a")].into_iter().collect()).get("room"), Some("2"));
+        let same = Enrichment::new(&[target], "host", "", &["zone".to_owned()]);
+        assert_eq!(same.enriched(&[("host", "a")].into_iter().collect()).get("zone"), Some("2"));
     }
 }

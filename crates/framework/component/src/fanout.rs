@@ -59,7 +59,7 @@ impl<S: Signal> Fanout<S> {
             )?,
             refused: metrics.counters(
                 refused,
-                &format!("{} for a downstream component that had ended.", capital(S::ITEMS)),
+                &format!("{} dropped because the downstream component had stopped.", capital(S::ITEMS)),
                 &["receiver"],
             )?,
             watch: Watch::Tap(setup.tap().clone()),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_receiver_costs_the_others_nothing_and_a_closed_one_is_counted() {
+    fn full_receiver_does_not_block_others_and_closed_is_counted() {
         let ((good, taken), (bad, full)) = (receiver("good"), receiver("bad"));
         full.set_room(Room::Full);
         let setup = setup();
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_wait_is_sent_to_all_or_to_none() {
+    fn send_delivers_to_all_receivers_or_none() {
         let ((good, taken), (bad, full)) = (receiver("good"), receiver("bad"));
         full.set_room(Room::Blocked);
         let fanout = Fanout::new(vec![good, bad], &setup()).unwrap();

@@ -111,9 +111,9 @@ impl HealthCell {
 
     /// Rejects new arguments in favour of the previous ones: [`HealthCell::update_failed`] with a log line.
     pub fn refused(&self, error: impl std::fmt::Display) {
-        let message = format!("the last good arguments stay: {error}");
+        let message = format!("keeping the last valid arguments: {error}");
         if self.get().message != syntax::redact_urls(&message) {
-            tracing::warn!(%error, "the new arguments can't be used, the last good ones stay");
+            tracing::warn!(%error, "invalid arguments; keeping the last valid ones");
         }
         self.update_failed(message);
     }
@@ -150,7 +150,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_worst_state_wins_and_of_equals_the_newest() {
+    fn worst_state_wins_and_newest_breaks_ties() {
         let old = Health { updated: SystemTime::UNIX_EPOCH, ..Health::now(HealthState::Unhealthy, "old") };
         let new = Health {
             updated: SystemTime::UNIX_EPOCH + Duration::from_secs(1),
@@ -163,11 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn refused_arguments_make_unhealthy_and_name_the_cause() {
+    fn rejected_update_is_unhealthy_with_its_cause() {
         let cell = HealthCell::default();
         cell.refused("no certificate");
         assert_eq!(cell.get().state, HealthState::Unhealthy);
-        assert_eq!(cell.get().message, "the last good arguments stay: no certificate");
+        assert_eq!(cell.get().message, "keeping the last valid arguments: no certificate");
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub struct Inbox<T> {
 /// # Errors
 /// Fails if the metric name is already in use.
 pub fn dropped(metrics: &Metrics) -> Result<IntCounter, Error> {
-    let help = "Pieces of data that came when the component had no room for them.";
+    let help = "Total number of batches dropped because the component's input queue was full.";
     metrics.counter("collector_component_dropped_total", help)
 }
 

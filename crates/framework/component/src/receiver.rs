@@ -302,7 +302,7 @@ mod tests {
     use testkit::{Collected, batch};
 
     #[test]
-    fn a_receiver_takes_what_comes_between_fill_and_close() {
+    fn accepts_data_only_between_fill_and_close() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         let collected = Collected::default();
         receiver.consume(batch());
@@ -319,14 +319,14 @@ mod tests {
     }
 
     #[test]
-    fn a_receiver_that_stays_closed_holds_nobody_up() {
+    fn long_closed_receiver_stops_blocking_sources() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         receiver.slot.state.lock().closed = Instant::now().checked_sub(REPLACED_WITHIN);
         assert_eq!(receiver.room(()), Room::Full);
     }
 
     #[test]
-    fn a_closed_receiver_still_knows_what_is_not_acknowledged() {
+    fn closed_receiver_reports_unacknowledged_data() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         let collected = Collected::default();
         collected.pause(1);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_cause_a_panic_are_not_confirmed_to_their_source() {
+    fn consumer_panic_fails_the_receipt() {
         let supervisor = Supervisor::default();
         let receiver = Receiver::<model::logs::Logs>::supervised("loki.process.a", &supervisor);
         receiver.fill(Panics);
@@ -360,11 +360,11 @@ mod tests {
         receipt.settle();
         assert_eq!(outcome.try_recv(), Ok(false));
         assert!(supervisor.has_failed());
-        assert_eq!(receiver.room(()), Room::Blocked, "although the consumer has no queue");
+        assert_eq!(receiver.room(()), Room::Blocked, "blocked even though the consumer has no queue");
     }
 
     #[test]
-    fn a_failed_part_fails_its_component_and_a_predecessor_does_not() {
+    fn child_failure_propagates_and_predecessor_failure_does_not() {
         let first = Supervisor::default();
         let receiver = MetricsReceiver::supervised("a", &first);
         let second = first.successor();
@@ -373,14 +373,14 @@ mod tests {
             Ok::<_, ()>(())
         };
         second.build(build).unwrap();
-        first.fail("a task that was left behind");
+        first.fail("an orphaned task");
         assert_eq!(receiver.room(()), Room::Free);
-        second.child().fail("a part");
+        second.child().fail("a subcomponent");
         assert_eq!(receiver.room(()), Room::Blocked);
     }
 
     #[test]
-    fn receivers_pass_through_the_language() {
+    fn receivers_round_trip_through_values() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         let value = receiver.to_value();
         assert!(value.is_sink() && !"text".to_value().is_sink());

@@ -150,8 +150,10 @@ impl Registration {
 pub struct Doubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
 
 fn double(_: &Arc<dyn ErasedArguments>, host: Host, supervisor: Supervisor) -> Result<Instance, BuildError> {
-    let doubles =
-        host.services.get::<Doubles>().ok_or_else(|| BuildError::new("nothing stands in for it"))?;
+    let doubles = host
+        .services
+        .get::<Doubles>()
+        .ok_or_else(|| BuildError::new("no test double is registered for this component"))?;
     let setup = setup(&host, supervisor)?;
     let (stop, mut stopped) = watch::channel(None);
     let (debug, _) = mpsc::channel(1);
@@ -182,7 +184,7 @@ fn build<C: Component>(
     supervisor: Supervisor,
 ) -> Result<Instance, BuildError> {
     let Some(typed) = (**arguments).as_any_ref().downcast_ref::<C::Arguments>() else {
-        return Err(BuildError::new(format!("these are not the arguments of {}", C::NAME)));
+        return Err(BuildError::new(format!("arguments have the wrong type for {}", C::NAME)));
     };
     start::<C>(typed.clone(), Updates::new(arguments.clone()), setup(&host, supervisor)?, host.on_export)
 }

@@ -58,7 +58,7 @@ impl RuleBlock {
 
     fn unknown_action(&self, error: &model::relabel::Error) -> String {
         let known = || Action::names().map(|known| (self.action.as_str(), known));
-        let all = || format!("there are {}", Action::names().collect::<Vec<_>>().join(", "));
+        let all = || format!("valid actions are {}", Action::names().collect::<Vec<_>>().join(", "));
         format!("{error}; {}", syntax::nearest(known()).unwrap_or_else(all))
     }
 
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_rules_are_refused() {
+    fn invalid_rules_are_rejected() {
         assert!(rules("action = \"keepp\"").is_err());
         assert!(rules("action = \"hashmod\"\ntarget_label = \"x\"").is_err(), "no modulus");
         assert!(rules("regex = \"(\"\ntarget_label = \"x\"").is_err());

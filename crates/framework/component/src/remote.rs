@@ -120,12 +120,8 @@ impl<R: Remote> Reader<R> {
             Ok(remote) => (self.remote, self.unusable) = (remote, None),
             Err(error) => {
                 let id = context.setup().id();
-                tracing::error!(
-                    component_id = id,
-                    error,
-                    "the new arguments can't be used, the last good ones stay"
-                );
-                context.health().update_failed(format!("the last good arguments stay: {error}"));
+                tracing::error!(component_id = id, error, "invalid arguments; keeping the last valid ones");
+                context.health().update_failed(format!("keeping the last valid arguments: {error}"));
                 self.unusable = Some(error);
             }
         }
@@ -138,24 +134,29 @@ impl<R: Remote> Reader<R> {
                     context.export(exports);
                 }
                 match &self.unusable {
-                    None => context.health().healthy(format!("got {}", R::WHAT)),
+                    None => context.health().healthy(format!("retrieved {}", R::WHAT)),
                     Some(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"))
+                        context.health().unhealthy(format!("keeping the last valid arguments: {error}"))
                     }
                 }
                 if self.failure.take().is_some() {
-                    tracing::info!(component_id = context.setup().id(), "got the {}", R::WHAT);
+                    tracing::info!(component_id = context.setup().id(), value = R::WHAT, "polling recovered");
                 }
                 self.has_value = true;
             }
             Err(error) => {
                 if self.failure.as_ref() != Some(&error) {
                     let stays = if self.has_value {
-                        "the values of before stay"
+                        "keeping the previous value"
                     } else {
-                        "blocks that refer to it wait"
+                        "dependent blocks are waiting"
                     };
-                    tracing::error!(component_id = context.setup().id(), error, "{stays}");
+                    tracing::error!(
+                        component_id = context.setup().id(),
+                        error,
+                        effect = stays,
+                        "polling failed"
+                    );
                 }
                 context.health().unhealthy(format!("polling failed: {error}"));
                 self.failure = Some(error);

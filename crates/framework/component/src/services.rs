@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_is_found_by_its_type_and_replaced_by_a_newer_one() {
+    fn services_are_looked_up_and_replaced_by_type() {
         let services = Services::default().with(1_u8).with("text").with(2_u8);
         assert_eq!(services.get::<u8>().as_deref(), Some(&2));
         assert_eq!(services.get::<&str>().as_deref(), Some(&"text"));

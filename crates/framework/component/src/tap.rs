@@ -247,13 +247,13 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_sees_what_it_wants_and_costs_nothing_when_it_has_gone() {
+    fn viewers_get_matching_items_and_are_removed_on_drop() {
         let tap = Tap::default();
         tap.sends::<Samples>(&batch());
         assert!(!tap.is_open());
         let wanted = |text: &str, only| Wanted { text: text.to_owned(), only };
         let mut all = tap.open(wanted("", Only::All));
-        let mut none = tap.open(wanted("nowhere to be found", Only::All));
+        let mut none = tap.open(wanted("no such text", Only::All));
         let mut dropped = tap.open(wanted("", Only::Dropped));
         tap.sends::<Samples>(&batch());
         assert_eq!((seen(&mut all), seen(&mut none), seen(&mut dropped)), (batch().len(), 0, 0));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_sees_twenty_a_second() {
+    fn viewer_receives_at_most_twenty_items_per_second() {
         let tap = Tap::default();
         let mut all = tap.open(Wanted::default());
         (0..1000).for_each(|_| tap.sends::<Samples>(&batch()));
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_changed_is_not_what_was_dropped() {
+    fn distinguishes_changed_from_dropped() {
         let item = |text: &str| Item {
             time: 1,
             labels: model::Labels::empty(),

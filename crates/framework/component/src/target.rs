@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_becomes_a_target_and_can_be_read_again() {
+    fn object_round_trips_through_target() {
         let target =
             Target::from_value(&object([("__address__", "a:1".to_value()), ("shard", 3_i64.to_value())]))
                 .unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_null_and_other_types_are_refused_with_a_reason() {
+    fn rejects_secrets_null_and_non_objects() {
         let secret = Target::from_value(&object([("token", Value::Secret(Secret::new("hunter2")))]))
             .unwrap_err()
             .to_string();

@@ -11,9 +11,9 @@ impl Told {
             return;
         }
         if failure.is_empty() {
-            tracing::info!(component_id, "works again");
+            tracing::info!(component_id, "component recovered");
         } else {
-            tracing::warn!(component_id, error = failure, "does not work, or not wholly");
+            tracing::warn!(component_id, error = failure, "component failed or is degraded");
         }
         failure.clone_into(&mut self.0);
     }

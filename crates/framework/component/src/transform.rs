@@ -112,7 +112,7 @@ pub struct Transformer<T: Transform> {
 }
 
 /// The suffix of the health message of a component that drops all of its input.
-const NOTHING_PASSES: &str = " in the last minute none has passed";
+const NOTHING_PASSES: &str = " in the last minute but forwarded none";
 /// The interval between checks for whether any data passes.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
@@ -148,7 +148,7 @@ impl<T: Transform> Stage<T> {
             return;
         }
         if taken > 0 && *passed == before && !self.transform.keeps() {
-            health.flawed(format!("{}: of {taken} {}{NOTHING_PASSES}", T::ACTIVITY, T::Signal::ITEMS));
+            health.flawed(format!("{}: received {taken} {}{NOTHING_PASSES}", T::ACTIVITY, T::Signal::ITEMS));
         } else if taken > 0 {
             health.healthy(T::ACTIVITY);
         }

@@ -102,7 +102,10 @@ impl<M: Mirror> Mirroring<M> {
         loop {
             if !self.leadership.is_mine() {
                 if self.objects.take().is_some() {
-                    return Applied { summary: "another node does this".to_owned(), ..Applied::default() };
+                    return Applied {
+                        summary: "another node is the leader".to_owned(),
+                        ..Applied::default()
+                    };
                 }
                 self.leadership.changed().await;
                 self.next = Instant::now();

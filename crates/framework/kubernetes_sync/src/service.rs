@@ -86,7 +86,7 @@ impl Service {
         Ok(Self {
             client: Client::new(client, options).map_err(|error| error.to_string())?,
             address: address(at)?,
-            tenant: tenant.map_err(|_| "tenant_id can't be sent as a header".to_owned())?,
+            tenant: tenant.map_err(|_| "tenant_id is not a valid header value".to_owned())?,
             timing: timing.map_err(|error| error.to_string())?,
         })
     }
@@ -116,7 +116,7 @@ impl Service {
     ) -> Result<Option<Bytes>, Failure> {
         let began = Instant::now();
         let answer = timeout(PATIENCE, self.exchange(method, path, below, body)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")));
+        let answer = answer.unwrap_or_else(|_| Err(format!("the request timed out after {PATIENCE:?}")));
         let code =
             answer.as_ref().map_or_else(|_| "error".to_owned(), |(status, _)| status.as_str().to_owned());
         let names = ["/<namespace>", "/<group_name>"];
@@ -134,7 +134,7 @@ impl Service {
     /// Returns the failure for a required path that the service does not serve.
     #[must_use]
     pub fn unknown(&self, path: &str) -> Failure {
-        Failure::lasting(format!("{} does not know {path}; check address", self.address))
+        Failure::lasting(format!("{} does not serve {path}; check address", self.address))
     }
 
     fn refusal(&self, status: StatusCode, body: &[u8]) -> Failure {
@@ -143,11 +143,11 @@ impl Service {
         let wants_tenant = status == StatusCode::UNAUTHORIZED && said.contains("org id");
         let remedy = match status {
             _ if wants_tenant => "; set tenant_id",
-            status if status.is_redirection() => "; set address to where it leads",
+            status if status.is_redirection() => "; set address to the redirect target",
             _ => "",
         };
         Failure {
-            message: format!("{} answers {status}: {said}{remedy}", self.address),
+            message: format!("{} returned {status}: {said}{remedy}", self.address),
             is_final: status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS,
         }
     }

@@ -87,7 +87,7 @@ impl Sockets {
     }
 
     pub fn listen(&mut self, address: &str) -> Result<(), BuildError> {
-        let failed = |error: io::Error| BuildError::new(format!("can't listen on {address}: {error}"));
+        let failed = |error: io::Error| BuildError::new(format!("cannot listen on {address}: {error}"));
         let mut datagrams = Datagrams::listen(address).map_err(failed)?;
         let local = datagrams.address().map_err(failed)?;
         let (take, to) = (self.take.clone(), address.to_owned());

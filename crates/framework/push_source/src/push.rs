@@ -265,9 +265,9 @@ impl<P: Push> Component for Pushing<P> {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup()).await;
-                        refused = updated.err().map(|error| format!("the last good arguments stay: {error}"));
+                        refused = updated.err().map(|error| format!("keeping the last valid arguments: {error}"));
                         if let Some(refused) = &refused {
-                            tracing::warn!(component_id = context.setup().id(), "{refused}");
+                            tracing::warn!(component_id = context.setup().id(), error = %refused, "failed to apply new arguments");
                             context.health().update_failed(refused);
                         }
                         self.report(context.setup(), refused.as_ref());
@@ -317,7 +317,7 @@ impl<P: Push> Pushing<P> {
         match (refused, downstream) {
             (Some(refused), _) => setup.health().unhealthy(refused.clone()),
             (None, Some(refused)) => {
-                setup.health().unhealthy(format!("a receiver further down refuses what comes: {refused}"));
+                setup.health().unhealthy(format!("a downstream receiver is rejecting data: {refused}"));
             }
             (None, None) => {
                 setup.health().healthy(format!("listening on {}", self.places(" and ")));

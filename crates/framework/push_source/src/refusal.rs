@@ -12,7 +12,7 @@ const COME_AGAIN: HeaderValue = HeaderValue::from_static("1");
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     /// The method is not POST.
-    #[error("only POST is taken here")]
+    #[error("only POST is supported")]
     Method,
     /// The request uses an unsupported format or feature.
     #[error("{0}")]
@@ -27,7 +27,7 @@ pub enum Refusal {
     #[error("{0}")]
     ExpandsTooMuch(String),
     /// There is no downstream capacity for the data.
-    #[error("a receiver further down did not take it: {0}; send it again")]
+    #[error("a downstream receiver rejected the data: {0}; retry the request")]
     Downstream(Room),
 }
 
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_may_succeed_later_is_asked_for_again() {
+    fn only_retryable_rejections_set_retry_after() {
         for (refusal, status, again) in [
             (Refusal::Method, 405, false),
             (Refusal::Malformed("x".into()), 400, false),

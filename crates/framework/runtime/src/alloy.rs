@@ -6,99 +6,105 @@ pub const MISSING: &[(&str, &str)] = &[
     ("beyla.ebpf", "run Beyla by itself and send its telemetry to otelcol.receiver.otlp"),
     (
         "database_observability.mysql",
-        "prometheus.exporter.mysql has the metrics, loki.source.file the server's log",
+        "use prometheus.exporter.mysql for metrics and loki.source.file for the server log",
     ),
     (
         "database_observability.postgres",
-        "prometheus.exporter.postgres has the metrics, loki.source.file the server's log",
+        "use prometheus.exporter.postgres for metrics and loki.source.file for the server log",
     ),
     ("database_observability.sql_server", "run sql_exporter and scrape it with prometheus.scrape"),
-    ("loki.source.awsfirehose", "run lambda-promtail on the stream; it pushes to loki.source.api"),
-    (
-        "loki.source.azure_event_hubs",
-        "read the hub with Kafka's protocol in another program that pushes to loki.source.api",
-    ),
-    (
-        "loki.source.cloudflare",
-        "let Logpush deliver to an HTTP endpoint, which loki.source.api is at /loki/api/v1/raw",
-    ),
+    ("loki.source.awsfirehose", "run lambda-promtail on the stream and push to loki.source.api"),
+    ("loki.source.azure_event_hubs", "consume the hub with a Kafka client that pushes to loki.source.api"),
+    ("loki.source.cloudflare", "configure Logpush to send to /loki/api/v1/raw of loki.source.api"),
     (
         "loki.source.gcplog",
-        "let a log sink's subscription be read by a program that pushes to loki.source.api",
+        "consume the log sink's subscription with a program that pushes to loki.source.api",
     ),
-    ("loki.source.heroku", "let the drain send syslog to loki.source.syslog"),
-    ("loki.source.kafka", "let a consumer such as Vector push to loki.source.api"),
-    ("otelcol.auth.google", "send OTLP to OpenTelemetry's collector, which authenticates at Google Cloud"),
+    ("loki.source.heroku", "configure the drain to send syslog to loki.source.syslog"),
+    ("loki.source.kafka", "use a consumer such as Vector to push to loki.source.api"),
+    (
+        "otelcol.auth.google",
+        "send OTLP to the OpenTelemetry Collector, which can authenticate with Google Cloud",
+    ),
     (
         "otelcol.connector.signaltometrics",
-        "otelcol.connector.count and otelcol.connector.spanmetrics make metrics of telemetry",
+        "use otelcol.connector.count or otelcol.connector.spanmetrics to derive metrics from telemetry",
     ),
-    ("otelcol.exporter.awss3", "send OTLP to OpenTelemetry's collector, which writes to S3"),
-    ("otelcol.exporter.datadog", "send OTLP to Datadog's agent with otelcol.exporter.otlp"),
+    ("otelcol.exporter.awss3", "send OTLP to the OpenTelemetry Collector, which can write to S3"),
+    ("otelcol.exporter.datadog", "send OTLP to the Datadog Agent with otelcol.exporter.otlp"),
     (
         "otelcol.exporter.faro",
         "send traces with otelcol.exporter.otlphttp, and logs with otelcol.exporter.loki",
     ),
-    ("otelcol.exporter.file", "otelcol.exporter.debug writes to the log"),
-    ("otelcol.exporter.googlecloud", "send OTLP to OpenTelemetry's collector, which writes to Google Cloud"),
-    ("otelcol.exporter.googlecloudpubsub", "send OTLP to OpenTelemetry's collector, which writes to Pub/Sub"),
-    ("otelcol.exporter.kafka", "send OTLP to OpenTelemetry's collector, which writes to Kafka"),
-    ("otelcol.exporter.splunkhec", "send OTLP to Splunk's collector with otelcol.exporter.otlp"),
-    ("otelcol.exporter.syslog", "send OTLP to OpenTelemetry's collector, which writes syslog"),
-    ("otelcol.extension.jaeger_remote_sampling", "let clients ask Jaeger's own collector"),
-    ("otelcol.processor.discovery", "otelcol.processor.k8sattributes knows pods by their addresses"),
+    ("otelcol.exporter.file", "use otelcol.exporter.debug to write to the log"),
+    (
+        "otelcol.exporter.googlecloud",
+        "send OTLP to the OpenTelemetry Collector, which can write to Google Cloud",
+    ),
+    (
+        "otelcol.exporter.googlecloudpubsub",
+        "send OTLP to the OpenTelemetry Collector, which can write to Pub/Sub",
+    ),
+    ("otelcol.exporter.kafka", "send OTLP to the OpenTelemetry Collector, which can write to Kafka"),
+    (
+        "otelcol.exporter.splunkhec",
+        "send OTLP to the Splunk OpenTelemetry Collector with otelcol.exporter.otlp",
+    ),
+    ("otelcol.exporter.syslog", "send OTLP to the OpenTelemetry Collector, which can send syslog"),
+    ("otelcol.extension.jaeger_remote_sampling", "configure clients to query the Jaeger collector directly"),
+    ("otelcol.processor.discovery", "use otelcol.processor.k8sattributes to identify pods by IP address"),
     (
         "otelcol.processor.metric_start_time",
-        "send through OpenTelemetry's collector, if a receiver needs start times",
+        "route through the OpenTelemetry Collector if the backend requires start times",
     ),
-    ("otelcol.processor.redaction", "otelcol.processor.transform removes and masks attributes"),
-    ("otelcol.receiver.awscloudwatch", "run lambda-promtail on the log groups; it pushes to loki.source.api"),
+    ("otelcol.processor.redaction", "use otelcol.processor.transform to remove or mask attributes"),
+    ("otelcol.receiver.awscloudwatch", "run lambda-promtail on the log groups and push to loki.source.api"),
     (
         "otelcol.receiver.awsecscontainermetrics",
-        "run ecs_exporter beside the task and scrape it with prometheus.scrape",
+        "run ecs_exporter as a sidecar and scrape it with prometheus.scrape",
     ),
     (
         "otelcol.receiver.awss3",
-        "let OpenTelemetry's collector read the bucket and send OTLP to otelcol.receiver.otlp",
+        "read the bucket with the OpenTelemetry Collector and send OTLP to otelcol.receiver.otlp",
     ),
-    (
-        "otelcol.receiver.cloudflare",
-        "let Logpush deliver to an HTTP endpoint, which loki.source.api is at /loki/api/v1/raw",
-    ),
-    ("otelcol.receiver.datadog", "let clients send OTLP to otelcol.receiver.otlp"),
-    ("otelcol.receiver.faro", "faro.receiver takes the same"),
+    ("otelcol.receiver.cloudflare", "configure Logpush to send to /loki/api/v1/raw of loki.source.api"),
+    ("otelcol.receiver.datadog", "configure clients to send OTLP to otelcol.receiver.otlp"),
+    ("otelcol.receiver.faro", "use faro.receiver, which accepts the same payloads"),
     (
         "otelcol.receiver.file_stats",
-        "local.file_match finds files, prometheus.exporter.unix has the size of file systems",
+        "use local.file_match to find files and prometheus.exporter.unix for file system sizes",
     ),
     (
         "otelcol.receiver.filelog",
-        "loki.source.file reads files, otelcol.receiver.loki makes log records of lines",
+        "read files with loki.source.file and convert them to log records with otelcol.receiver.loki",
     ),
     (
         "otelcol.receiver.fluentforward",
-        "let Fluent Bit send with its output opentelemetry to otelcol.receiver.otlp",
+        "use Fluent Bit's opentelemetry output to send to otelcol.receiver.otlp",
     ),
     (
         "otelcol.receiver.googlecloudpubsub",
-        "let OpenTelemetry's collector read the subscription and send OTLP to otelcol.receiver.otlp",
+        "read the subscription with the OpenTelemetry Collector and send OTLP to otelcol.receiver.otlp",
     ),
-    ("otelcol.receiver.influxdb", "let Telegraf send with its output opentelemetry to otelcol.receiver.otlp"),
+    ("otelcol.receiver.influxdb", "use Telegraf's opentelemetry output to send to otelcol.receiver.otlp"),
     (
         "otelcol.receiver.kafka",
-        "let OpenTelemetry's collector read the topic and send OTLP to otelcol.receiver.otlp",
+        "read the topic with the OpenTelemetry Collector and send OTLP to otelcol.receiver.otlp",
     ),
     ("otelcol.receiver.nginx", "run nginx-prometheus-exporter and scrape it with prometheus.scrape"),
     (
         "otelcol.receiver.solace",
-        "let OpenTelemetry's collector read the queue and send OTLP to otelcol.receiver.otlp",
+        "read the queue with the OpenTelemetry Collector and send OTLP to otelcol.receiver.otlp",
     ),
-    ("otelcol.receiver.splunkhec", "let clients send OTLP to otelcol.receiver.otlp"),
+    ("otelcol.receiver.splunkhec", "configure clients to send OTLP to otelcol.receiver.otlp"),
     (
         "otelcol.receiver.syslog",
-        "loki.source.syslog takes syslog, otelcol.receiver.loki makes log records of lines",
+        "receive syslog with loki.source.syslog and convert it to log records with otelcol.receiver.loki",
     ),
-    ("otelcol.receiver.tcplog", "loki.source.syslog takes lines over TCP with syslog_format = \"raw\""),
+    (
+        "otelcol.receiver.tcplog",
+        "use loki.source.syslog with syslog_format = \"raw\" to receive lines over TCP",
+    ),
     ("otelcol.receiver.vcenter", "run vmware_exporter and scrape it with prometheus.scrape"),
 ];
 
@@ -112,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_is_sorted_and_found_in() {
+    fn list_is_sorted_and_searchable() {
         assert!(MISSING.is_sorted());
         assert!(instead("loki.source.kafka").is_some() && instead("loki.writ").is_none());
     }

@@ -19,13 +19,13 @@ pub enum LoadError {
     Degraded(Findings),
     /// A changed file no longer has any components, as can happen after a full disk or a failed template. The
     /// previous configuration keeps running.
-    #[error("{file} has no components any more; if that is meant, send SIGHUP or POST /-/reload")]
+    #[error("{file} no longer has any components; if this is intended, send SIGHUP or POST /-/reload")]
     Emptied {
         /// The name of the file.
         file: String,
     },
     /// A reload was requested before any load.
-    #[error("no configuration was loaded yet")]
+    #[error("no configuration has been loaded yet")]
     NothingLoaded,
     /// The controller was shut down.
     #[error("the controller was shut down")]

@@ -421,5 +421,5 @@ fn at_block(node: &Node, reason: &str) -> Failure {
 /// but this node's own structural errors can be reported now.
 fn without(node: &Node, missing: &str) -> Failure {
     let findings = syntax::check(node.kind.schema(), &node.block.body);
-    Failure { reason: format!("it refers to {missing}, which could not be built"), findings }
+    Failure { reason: format!("references {missing}, which could not be built"), findings }
 }

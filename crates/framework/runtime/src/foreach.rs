@@ -35,10 +35,13 @@ pub(crate) struct Foreach {
 impl Foreach {
     fn check(&self) -> Result<(), String> {
         if !syntax::is_identifier(&self.var) {
-            return Err(format!("var {:?} must be a name", self.var));
+            return Err(format!("var {:?} must be a valid identifier", self.var));
         }
         if self.collection.len() > MAX_ITEMS {
-            return Err(format!("collection has {} items; {MAX_ITEMS} are allowed", self.collection.len()));
+            return Err(format!(
+                "collection has {} items, which exceeds the limit of {MAX_ITEMS}",
+                self.collection.len()
+            ));
         }
         Ok(())
     }
@@ -108,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn items_are_named_by_what_they_are_and_counted_where_that_is_the_same() {
+    fn items_are_named_by_value_with_a_duplicate_counter() {
         assert_eq!(
             names("collection = [\"a-b\", \"a_b\", 7, true, 1.5]"),
             ["foreach_a_b_1", "foreach_a_b_2", "foreach_7_1", "foreach_true_1", "foreach_1_500000_1"]

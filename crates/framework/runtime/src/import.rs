@@ -147,7 +147,8 @@ pub(crate) fn elsewhere(arguments: &dyn ErasedArguments, block: &ast::Block) -> 
     let path = Path::new(filename);
     let is_elsewhere = path.is_absolute() && path.parent().is_some_and(|folder| !folder.exists());
     (is_elsewhere || filename.is_empty()).then(|| {
-        let message = format!("{filename:?} is not on this machine, so what it defines is not checked");
+        let message =
+            format!("{filename:?} does not exist on this machine, so its definitions are not checked");
         let warning = Diagnostic::warning(block.file(), block.header_span(), message);
         Unreadable { findings: warning.into(), texts: Sources::new() }
     })

@@ -206,7 +206,7 @@ impl Live {
     /// Records that the evaluation is waiting for the first exports of another component.
     pub fn awaits(&self, other: Arc<str>) {
         let mut state = self.0.lock();
-        state.evaluation.set(HealthState::Unknown, format!("waits for {other}"));
+        state.evaluation.set(HealthState::Unknown, format!("waiting for {other}"));
         state.awaits = Some(other);
         state.is_overdue = state.instance.is_none();
     }
@@ -240,7 +240,7 @@ impl Live {
         let mut state = self.0.lock();
         state.install(serial, built);
         state.fallback = rejection.map(|error| {
-            Health::now(HealthState::Unhealthy, format!("the last good arguments stay: {error}"))
+            Health::now(HealthState::Unhealthy, format!("keeping the last valid arguments: {error}"))
         });
     }
 
@@ -250,7 +250,7 @@ impl Live {
         let backoff = restarts.schedule(id, &mut state.backoff);
         state.run.set(HealthState::Unhealthy, format!("component could not be restarted: {error}"));
         drop(state);
-        tracing::error!(component_id = &**id, error, ?backoff, "component could not be started; retrying");
+        tracing::error!(component_id = &**id, error, ?backoff, "failed to start component; retrying");
     }
 
     /// Whether the component has failed and its backoff has elapsed.
@@ -330,7 +330,7 @@ impl Live {
         drop(state);
         match (error, stopping) {
             (None, true) => tracing::debug!(component_id = id, "component stopped"),
-            (None, false) => tracing::warn!(component_id = id, "component exited though nobody stopped it"),
+            (None, false) => tracing::warn!(component_id = id, "component exited unexpectedly"),
             (Some(error), _) => tracing::error!(component_id = id, error, "component exited"),
         }
     }

@@ -48,38 +48,38 @@ impl Metrics {
             config: Registry::new(),
             evaluating: Gauge::new(
                 "alloy_component_controller_evaluating",
-                "Whether the graph or parts of it are being evaluated.",
+                "Whether the controller is currently evaluating components.",
             )?,
             queue: Gauge::new(
                 "alloy_component_evaluation_queue_size",
-                "Components that wait for evaluation.",
+                "Number of components waiting to be evaluated.",
             )?,
             waiting: histogram(
                 "alloy_component_dependencies_wait_seconds",
-                "Time from a change of exports to the evaluation of a dependant.",
+                "Time between a change of exports and the evaluation of a dependent component.",
             )?,
             evaluation: histogram(
                 "alloy_component_evaluation_seconds",
-                "Time that evaluating a component took.",
+                "Time spent evaluating a component.",
             )?,
             slow: CounterVec::new(
                 Opts::new(
                     "alloy_component_evaluation_slow_seconds",
-                    "Time in evaluations that took longer than a minute.",
+                    "Time spent in evaluations that took longer than a minute.",
                 ),
                 &["component_id"],
             )?,
             successful: Gauge::new(
                 "alloy_config_last_load_successful",
-                "Whether the last load of the configuration was successful.",
+                "Whether the last configuration load succeeded.",
             )?,
             success_time: Gauge::new(
                 "alloy_config_last_load_success_timestamp_seconds",
-                "When the configuration was last loaded successfully.",
+                "Timestamp of the last successful configuration load.",
             )?,
             failures: IntCounter::new(
                 "alloy_config_load_failures_total",
-                "Failed loads of the configuration.",
+                "Total number of failed configuration loads.",
             )?,
             cluster_name,
         };
@@ -132,8 +132,10 @@ impl Metrics {
 
     /// Computes the metrics that are cheaper to derive on demand than to keep up to date.
     fn of_graph(&self, graph: &Graph, hash: Option<&str>) -> Result<Vec<MetricFamily>, prometheus::Error> {
-        let health =
-            Opts::new("alloy_component_controller_running_components", "Components by their health.");
+        let health = Opts::new(
+            "alloy_component_controller_running_components",
+            "Number of components by health state.",
+        );
         let health = GaugeVec::new(health, &["controller_path", "controller_id", "health_type"])?;
         let edges = GaugeVec::new(
             Opts::new("alloy_component_graph_connection", "References between components."),
@@ -142,7 +144,7 @@ impl Metrics {
         let restarts = CounterVec::new(
             Opts::new(
                 "collector_component_restarts_total",
-                "Restarts of a component after a panic or an error.",
+                "Total number of component restarts after a panic or an error.",
             ),
             &["component_path", "component_id"],
         )?;
@@ -214,7 +216,10 @@ fn merge(families: impl Iterator<Item = MetricFamily>) -> Vec<MetricFamily> {
                 entry.get_mut().mut_metric().extend(family.take_metric());
             }
             Entry::Occupied(entry) => {
-                tracing::debug!(family = entry.key(), "metrics of one name and different types")
+                tracing::debug!(
+                    family = entry.key(),
+                    "dropping a metric family whose type conflicts with another of the same name"
+                )
             }
         }
     }
@@ -235,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn families_of_one_name_become_one_and_keep_their_labels() {
+    fn families_with_the_same_name_are_merged() {
         let families = [registry("a", "x", 1.0), registry("b", "x", 2.0), registry("b", "w", 3.0)]
             .into_iter()
             .flat_map(|r| r.gather());
@@ -247,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn families_of_one_name_and_different_types_keep_the_first() {
+    fn first_family_wins_on_a_type_conflict() {
         let other = Registry::new();
         other.register(Box::new(IntCounter::new("x", "help").unwrap())).unwrap();
         let merged = merge([registry("a", "x", 1.0), other].into_iter().flat_map(|r| r.gather()));

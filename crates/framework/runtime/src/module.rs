@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn exports_are_found_under_their_ids_and_the_module_knows_its_directory() {
+    fn scope_contains_exports_and_module_path() {
         let scope = root().scope_with([("a.b.one", 1_i64.to_value()), ("a.b.two", 2_i64.to_value())]);
         let b = scope.lookup("a").and_then(|a| a.to_object()?.get("b")?.to_object()).unwrap();
         assert_eq!(b.get("two"), Some(&2_i64.to_value()));
@@ -183,14 +183,14 @@ mod tests {
     }
 
     #[test]
-    fn a_component_that_shadows_the_library_leaves_the_rest_of_it_visible() {
+    fn shadowing_component_keeps_other_stdlib_members() {
         let scope = root().scope_with([("string.mine.a", 1_i64.to_value())]);
         let string = scope.lookup("string").and_then(Value::to_object).unwrap();
         assert_eq!(string.names().collect::<Vec<_>>(), ["join", "mine"]);
     }
 
     #[test]
-    fn ids_in_the_root_are_local_ones_and_others_begin_with_the_path() {
+    fn global_ids_are_prefixed_with_the_module_path() {
         let root = root();
         assert_eq!((root.global_id("a.b.c"), root.label()), ("a.b.c".to_owned(), "/".to_owned()));
         let (file, _) = syntax::parse("t.alloy", "declare \"m\" { }\n\nm \"x\" { }");

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_delay_doubles_up_to_a_limit_and_is_reset_after_a_long_run() {
+    async fn backoff_doubles_to_a_limit_and_resets_when_stable() {
         let mut backoff = Backoff::default();
         let mut delays = Vec::new();
         for _ in 0..8 {

@@ -79,7 +79,9 @@ impl Setting {
             (self == Self::Tracing && ["send_traceparent", "sampler"].contains(&&*name)).then_some(name)
         };
         let name = block.body.statements.iter().find_map(without_effect)?;
-        Some(format!("{name} has no effect yet; sampling_fraction and write_to of the block tracing do"))
+        Some(format!(
+            "{name} has no effect yet; the tracing block supports only sampling_fraction and write_to"
+        ))
     }
 
     /// Evaluates the block.
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn logging_has_alloys_defaults_and_words() {
+    fn logging_uses_alloy_defaults_and_keywords() {
         assert_eq!(logging("").unwrap(), LoggingConfig::default());
         assert_eq!(logging("level = \"\"\nformat = \"\"").unwrap(), LoggingConfig::default());
         let config =
@@ -321,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_words_are_answered_with_the_known_ones() {
+    fn unknown_keyword_error_lists_the_valid_ones() {
         let error = logging("level = \"loud\"").unwrap_err();
         assert!(
             error.contains("\"loud\" should be \"error\" or \"warn\" or \"info\" or \"debug\""),
@@ -330,13 +332,13 @@ mod tests {
     }
 
     #[test]
-    fn destinations_that_are_not_there_are_refused() {
+    fn unsupported_destination_is_rejected() {
         let error = logging("destination = \"windows_event_log\"").unwrap_err();
         assert!(error.contains("\"windows_event_log\" is not supported here; use \"stderr\""), "{error}");
     }
 
     #[test]
-    fn blocks_whose_feature_is_missing_are_refused_by_name_and_others_are_not() {
+    fn only_reserved_block_names_are_rejected() {
         assert_eq!(refused("import.git").as_deref(), Some("block \"import.git\" is not supported yet"));
         assert_eq!(
             refused("cluster").as_deref(),

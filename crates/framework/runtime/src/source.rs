@@ -17,7 +17,7 @@ const MAX_FILES: usize = 4096;
 const ENDING: &str = "alloy";
 
 /// The warning for skipped files that look like part of the configuration.
-const NOT_LOADED: &str = "this file is not loaded: only names that end in .alloy, in lower case, are";
+const NOT_LOADED: &str = "this file is not loaded because its name does not end in .alloy (lowercase)";
 
 /// The name of standard input in diagnostics.
 const INPUT: &str = "<stdin>";
@@ -56,7 +56,7 @@ pub enum SourceError {
         error: io::Error,
     },
     /// The directory contains no configuration files.
-    #[error("the directory {} holds no *.alloy files; name a file, or a directory that holds some{hint}", path.display())]
+    #[error("the directory {} contains no *.alloy files; specify a file or a directory that contains some{hint}", path.display())]
     Empty {
         /// The directory.
         path: PathBuf,
@@ -64,7 +64,7 @@ pub enum SourceError {
         hint: String,
     },
     /// A directory with too many files.
-    #[error("the directory {} holds more than {MAX_FILES} *.alloy files", path.display())]
+    #[error("the directory {} contains more than {MAX_FILES} *.alloy files", path.display())]
     TooMany {
         /// The directory.
         path: PathBuf,
@@ -112,7 +112,7 @@ impl Source {
         let remarks = skipped.iter().map(|path| {
             let warning =
                 Diagnostic::warning(&path.display().to_string().into(), Span::default(), NOT_LOADED);
-            warning.with_help(Some("rename it, so that its name ends in .alloy"))
+            warning.with_help(Some("rename it to end in .alloy"))
         });
         Ok(Self { remarks: remarks.collect(), ..Self::new(origin, texts) })
     }
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_its_alloy_files_sorted_without_hidden_and_nested_ones() {
+    fn directory_loads_sorted_visible_top_level_files() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["b.alloy", "a.alloy", ".hidden.alloy", "notes.txt"] {
             fs::write(dir.path().join(name), name).unwrap();
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn files_whose_ending_is_spelled_otherwise_are_named() {
+    fn files_with_a_misspelled_extension_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["b.ALLOY", "c.alloy.txt", "notes.txt", "old.alloy.bak"] {
             fs::write(dir.path().join(name), "").unwrap();
@@ -355,11 +355,11 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_directory_and_a_missing_file_are_refused_by_name() {
+    fn empty_directory_and_missing_file_errors_name_the_path() {
         let dir = tempfile::tempdir().unwrap();
         let empty = Source::read(dir.path()).unwrap_err().to_string();
         assert!(
-            empty.contains("holds no *.alloy files") && empty.contains(&dir.path().display().to_string()),
+            empty.contains("contains no *.alloy files") && empty.contains(&dir.path().display().to_string()),
             "{empty}"
         );
         let missing = Source::read(&dir.path().join("gone.alloy")).unwrap_err().to_string();
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_read_and_other_encodings_are_refused_with_their_place() {
+    fn reads_utf16_and_reports_position_of_invalid_bytes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c.alloy");
         fs::write(&path, b"\xff\xfea\0").unwrap();
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_beyond_the_limit_is_refused_before_it_is_read_whole() {
+    fn oversized_file_is_rejected_without_reading_it_all() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("big.alloy");
         fs::File::create(&path).unwrap().set_len(MAX_SOURCE_BYTES as u64 * 1000).unwrap();
@@ -387,14 +387,14 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_of_a_directory_tells_names_and_texts_apart() {
+    fn directory_hash_separates_names_from_contents() {
         let pair = |a: &str, b: &str| (a.to_owned(), b.to_owned());
         assert_ne!(hash(&[pair("a", "x"), pair("b", "")]), hash(&[pair("a", ""), pair("b", "x")]));
         assert_ne!(hash(&[pair("a", "bc"), pair("d", "")]), hash(&[pair("ab", "c"), pair("d", "")]));
     }
 
     #[test]
-    fn reading_again_sees_the_new_text_of_a_file_and_the_old_of_a_text() {
+    fn reread_sees_file_changes_and_keeps_string_sources() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c.alloy");
         fs::write(&path, "a").unwrap();

@@ -109,7 +109,7 @@ impl Watch {
     /// Registers the file system watches. This is repeated because a directory may have been replaced.
     fn attach(&mut self) {
         for blind in self.watcher.watch((self.pace.folders)(&self.path)) {
-            tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "the system does not tell of changes; looking now and then instead");
+            tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "file system notifications are unavailable; falling back to polling");
         }
     }
 
@@ -142,7 +142,10 @@ impl Watch {
     fn tell_unreadable(&mut self, error: &SourceError) {
         let message = error.to_string();
         if self.unreadable.as_ref() != Some(&message) {
-            tracing::warn!(error = message, "the watched configuration can't be read; the old one runs on");
+            tracing::warn!(
+                error = message,
+                "failed to read the watched configuration; keeping the previous one"
+            );
             self.unreadable = Some(message);
         }
     }
@@ -162,7 +165,7 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
             tracing::warn!(
                 config,
                 error = error.to_string(),
-                "configuration changed and was not loaded; the old one runs on"
+                "changed configuration was not loaded; keeping the previous one"
             );
         }
         Err(error) if error.is_adopted() => {
@@ -175,7 +178,7 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
         Err(error) => tracing::error!(
             config,
             error = error.to_string(),
-            "configuration changed but can't be loaded; the old one runs on"
+            "failed to load the changed configuration; keeping the previous one"
         ),
     }
 }
@@ -309,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_links_of_a_config_map_are_followed_when_they_are_swapped() {
+    async fn config_map_symlink_swap_is_detected() {
         let revision = |dir: &Path, name: &str, text: &str| {
             fs::create_dir(dir.join(name)).unwrap();
             fs::write(dir.join(name).join("config.alloy"), text).unwrap();
@@ -337,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn changes_are_found_by_looking_where_the_system_does_not_tell() {
+    async fn polling_detects_changes_without_events() {
         let mut watched = Watched::start(POLLED, |dir| {
             fs::create_dir(dir.join("far")).unwrap();
             let real = plain_file(&dir.join("far"));
@@ -353,7 +356,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_broken_file_is_tried_once_and_a_mended_one_again() {
+    async fn invalid_file_is_tried_once_and_fixed_file_is_loaded() {
         let mut watched = Watched::start(POLLED, plain_file).await;
         let good = watched.controller.config_hash();
         watched.put("nonsense.block \"a\" { }");
@@ -378,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_empty_file_counts_only_when_it_stays_empty() {
+    async fn empty_file_is_loaded_only_if_it_stays_empty() {
         let mut watched = Watched::start(TOLD, plain_file).await;
         watched.put("");
         sleep(TOLD.longest * 2).await;
@@ -403,7 +406,7 @@ mod tests {
         for text in ["", "logging { }", "// test.idle \"a\" { }"] {
             watched.put(text);
             let status = watched.next().await;
-            assert!(status.error.unwrap().contains("no components any more"), "{text:?}");
+            assert!(status.error.unwrap().contains("no longer has any components"), "{text:?}");
             assert_eq!((status.running_hash, watched.controller.components().len()), (good.clone(), 1));
         }
         watched.controller.reload().await.unwrap();
@@ -411,7 +414,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_file_of_a_folder_that_lost_its_components_keeps_them_unless_they_have_moved() {
+    async fn emptied_file_is_rejected_unless_its_components_moved() {
         let mut watched = Watched::start(POLLED, |dir| {
             fs::write(dir.join("a.alloy"), "test.idle \"a\" { }").unwrap();
             fs::write(dir.join("config.alloy"), "test.idle \"b\" { }").unwrap();
@@ -419,7 +422,7 @@ mod tests {
         })
         .await;
         watched.put("");
-        assert!(watched.next().await.error.unwrap().contains("config.alloy has no components any more"));
+        assert!(watched.next().await.error.unwrap().contains("config.alloy no longer has any components"));
         assert_eq!(watched.controller.components().len(), 2);
         // Replace the file atomically, because it could be seen empty during a write.
         let new = watched.dir().join("new");
@@ -439,7 +442,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_text_has_nothing_to_watch() {
+    async fn string_source_is_not_watched() {
         let watched = Watched::start(POLLED, plain_file).await;
         start(&watched.controller, &Source::text("t", ""), POLLED).await.unwrap();
     }

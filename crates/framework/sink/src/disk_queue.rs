@@ -31,7 +31,7 @@ impl DiskQueue {
     pub fn validate(&self) -> Result<(), String> {
         let is_too_small = self.max_bytes > 0 && self.max_bytes < MIN_DISK_BYTES;
         let error =
-            || format!("the disk queue needs at least {MIN_DISK_BYTES} bytes, not {}", self.max_bytes);
+            || format!("the disk queue size must be at least {MIN_DISK_BYTES} bytes, got {}", self.max_bytes);
         if is_too_small { Err(error()) } else { Ok(()) }
     }
 }

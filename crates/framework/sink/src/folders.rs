@@ -52,7 +52,10 @@ pub(crate) fn follow<P: Payload>(old: &Path, new: &Path) -> io::Result<()> {
         return Ok(());
     }
     if delivery::rows_on_disk::<P>(new)? > 0 {
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the endpoint has a queue there already"));
+        return Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            "the endpoint already has a queue in that directory",
+        ));
     }
     match std::fs::remove_dir_all(new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -82,12 +85,12 @@ pub(crate) fn settle<P: Payload>(component: &str, data_path: &Path, wanted: &[Pa
                 tracing::info!(
                     component_id = component,
                     rows,
-                    "what waited on disk goes to the endpoint that has changed"
+                    "moved the disk queue to the changed endpoint"
                 );
                 return;
             }
             Err(error) => {
-                tracing::warn!(component_id = component, %error, "what waits on disk can't go to the endpoint that has changed")
+                tracing::warn!(component_id = component, %error, "failed to move the disk queue to the changed endpoint")
             }
         }
     }
@@ -109,7 +112,7 @@ pub(crate) fn inherit<P: Payload>(kind: &str, setup: &Setup, wanted: &[(PathBuf,
             let rows = if is_other { 0 } else { delivery::rows_on_disk::<P>(&old).unwrap_or(0) };
             // `report_forgotten_components` reports the queues that cannot be taken over.
             if rows > 0 && !delivery::is_in_use(&old) && follow::<P>(&old, folder).is_ok() {
-                tracing::info!(component_id = setup.id(), rows, from = %component.display(), "takes over what waited on disk for a component that was renamed");
+                tracing::info!(component_id = setup.id(), rows, from = %component.display(), "adopted the disk queue of a renamed component");
             }
         }
     }
@@ -127,8 +130,8 @@ fn others(kind: &str, data_path: &Path) -> Vec<PathBuf> {
 /// Returns the advice for `rows` left on disk by an endpoint that was removed.
 pub(crate) fn forgotten(rows: &str) -> String {
     format!(
-        "{rows} wait on disk for an endpoint that the configuration does not have any more; give it back its `url` \
-         and `name` to have them sent, or delete the folder"
+        "{rows} remain on disk for an endpoint that is no longer configured; restore its `url` and `name` \
+         to send them, or delete the directory"
     )
 }
 
@@ -153,8 +156,9 @@ pub(crate) fn report_forgotten_components<P: Payload>(kind: &str, data_path: &Pa
 /// Returns the advice for `rows` left on disk by a component that was removed.
 pub(crate) fn renamed(rows: &str) -> String {
     format!(
-        "{rows} wait on disk for a component that does not run; a new one with the same endpoint takes them over at \
-         the next start, if nothing waits for it by then; else give the old one back its name, or delete the folder"
+        "{rows} remain on disk for a component that is not running; a new component with the same \
+         endpoint and an empty queue adopts them at the next start; otherwise restore the old component \
+         name, or delete the directory"
     )
 }
 
@@ -179,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_are_no_folders_stay_apart_and_inside() {
+    fn sanitized_names_are_distinct_and_stay_in_queue_directory() {
         let folder = |name: &str| of_endpoint(Path::new("/data"), name);
         assert_eq!(folder("plain-1"), Path::new("/data/queue/plain-1"));
         assert_ne!(folder("a/b"), folder("a_b"));

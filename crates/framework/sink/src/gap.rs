@@ -70,7 +70,11 @@ impl<S: Owned> Drop for Gap<S> {
     fn drop(&mut self) {
         let State::Waiting { kept, rows } = self.state.get_mut() else { return };
         if *rows > 0 {
-            tracing::warn!(lost = *rows, "{} for an endpoint that could not be started are lost", S::ITEMS);
+            tracing::warn!(
+                lost = *rows,
+                unit = S::ITEMS,
+                "dropped buffered data of an endpoint that never started"
+            );
         }
         for data in kept.drain(..).filter_map(Kept::data) {
             self.dropped.inc();
@@ -143,25 +147,25 @@ mod tests {
     use testkit::{Collected, samples};
 
     #[test]
-    fn the_successor_gets_everything_in_order_and_what_comes_late_too() {
+    fn successor_receives_buffered_and_later_data_in_order() {
         let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
         let gap = Gap::<Samples>::new(2, dropped.clone());
         let successor = Collected::default();
         gap.each((), |queue| queue.pause(7));
         gap.consume(samples(1, 1, &[0.0]));
         gap.consume(samples(1, 1, &[0.0; 2]));
-        assert_eq!(dropped.get(), 1, "too much");
+        assert_eq!(dropped.get(), 1, "the second batch exceeds the limit");
         gap.each((), |queue| queue.resume(7));
         assert!(!QueueControl::is_acknowledged(&*gap, 1));
         gap.end(Arc::new(successor.clone()));
         gap.consume(samples(1, 2, &[0.0]));
         assert_eq!(successor.asked(), ["pause 7", "batch 1", "resume 7", "batch 2"]);
         drop(gap);
-        assert_eq!(dropped.get(), 1, "nothing was left");
+        assert_eq!(dropped.get(), 1, "no data remained in the buffer");
     }
 
     #[test]
-    fn senders_wait_while_an_endpoint_is_replaced() {
+    fn senders_wait_while_endpoint_is_replaced() {
         let gap = Gap::<Samples>::new(10, IntCounter::new("dropped", "Dropped.").unwrap());
         assert!(model::flow::Downstream::is_durable(&*gap, ()));
         gap.end(Arc::new(Collected::default()));
@@ -169,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waited_for_an_endpoint_that_never_came_is_counted() {
+    fn data_for_endpoint_that_never_started_is_counted_as_dropped() {
         let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
         let gap = Gap::<Samples>::new(10, dropped.clone());
         gap.each((), |queue| queue.pause(1));

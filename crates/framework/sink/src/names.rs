@@ -28,7 +28,7 @@ pub fn check_each<E>(
         let (name, url) = called(endpoint);
         check(endpoint).map_err(|error| format!("endpoint {} ({url}): {error}", at + 1))?;
         if !name.is_empty() && !taken.insert(name) {
-            return Err(format!("several endpoints have the name {name:?}; give each its own"));
+            return Err(format!("multiple endpoints are named {name:?}; endpoint names must be unique"));
         }
     }
     Ok(())
@@ -105,18 +105,18 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_made_of_the_url_without_its_password() {
+    fn derived_name_ignores_url_credentials() {
         assert_eq!(names(&[("", "http://a/write")]), names(&[("", "http://u:p@a/write")]));
         assert_ne!(names(&[("", "http://a/write")]), names(&[("", "http://b/write")]));
     }
 
     #[test]
-    fn of_two_endpoints_with_one_name_the_second_gets_a_number() {
+    fn duplicate_names_get_numeric_suffix() {
         assert_eq!(names(&[("a", "http://a"), ("a", "http://b"), ("a", "http://c")]), ["a", "a-2", "a-3"]);
     }
 
     #[test]
-    fn an_endpoint_is_followed_by_its_namesake_or_by_a_new_one() {
+    fn successor_is_matched_by_name_then_by_order() {
         let [a, b, c] = ["a", "b", "c"].map(str::to_owned);
         let ending = || vec![(a.clone(), 1), (b.clone(), 2)];
         assert_eq!(successors(ending(), &[&b, &c]), (vec![(1, c.clone()), (2, b.clone())], vec![]));

@@ -61,11 +61,15 @@ mod tests {
     use testkit::{Collected, batch};
 
     #[test]
-    fn while_no_endpoint_could_be_started_data_is_not_lost_in_silence() {
+    fn drops_are_counted_while_no_endpoint_is_running() {
         let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
         let outputs = Outputs::<Samples>::new(dropped.clone());
         outputs.consume(batch());
-        assert_eq!((outputs.room(()), dropped.get()), (Room::Free, 0), "without endpoints nobody wants it");
+        assert_eq!(
+            (outputs.room(()), dropped.get()),
+            (Room::Free, 0),
+            "without configured endpoints, data is discarded on purpose"
+        );
         outputs.set(vec![], true);
         outputs.consume(batch());
         assert_eq!((outputs.room(()), dropped.get()), (Room::Full, 1));

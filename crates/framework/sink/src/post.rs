@@ -77,11 +77,14 @@ impl Answer {
         let status = if delivery::is_wrong_url(self.status, text) { 404 } else { self.status };
         let advice = match status {
             300..=399 => {
-                format!(" (a redirect that can't be followed with {rows}: set `url` to where it leads)")
+                format!(
+                    " (the redirect cannot be followed with a body of {rows}: set `url` to the redirect \
+                     target)"
+                )
             }
             401 | 403 => format!(" (the {rows} are kept: check the endpoint's credentials)"),
             404 | 405 | 410 => format!(" (the {rows} are kept: check `url`, {url})"),
-            500..=599 => format!(" (the {rows} are kept and sent again)"),
+            500..=599 => format!(" (the {rows} are kept and will be retried)"),
             _ => String::new(),
         };
         let colon = if text.is_empty() { "" } else { ": " };
@@ -124,7 +127,7 @@ impl Poster {
                     component_id = setup.id(),
                     url = %address.url,
                     header = name,
-                    "this header is not sent as configured: the protocol decides on it; leave it out of `headers`"
+                    "ignoring a header that the protocol reserves; remove it from `headers`"
                 );
             }
         }
@@ -243,7 +246,7 @@ fn redirect(status: StatusCode, headers: &HeaderMap) -> Option<String> {
     let scheme = location.scheme_str().map(|scheme| format!("{scheme}://")).unwrap_or_default();
     let host =
         location.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
-    Some(format!("leads to {scheme}{host}{}", location.path()))
+    Some(format!("redirects to {scheme}{host}{}", location.path()))
 }
 
 #[cfg(test)]
@@ -257,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_path_is_told_from_wrong_data() {
+    fn wrong_path_is_distinguished_from_invalid_data() {
         let answer = |text: &str| Answer { status: 400, excerpt: text.into(), ..Answer::default() };
         let path = answer("unsupported path requested: \"/push\"");
         assert!(path.describe("lines", "").contains("are kept: check `url`"));
@@ -303,7 +306,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn configured_headers_replace_what_would_be_sent_but_for_those_of_the_protocol() {
+    async fn configured_headers_override_all_but_protocol_headers() {
         let configured = [
             ("Authorization", "Bearer x"),
             ("User-Agent", "mine"),
@@ -322,20 +325,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_redirect_that_would_lose_the_data_is_the_answer() {
+    async fn redirect_that_would_drop_the_body_is_returned() {
         let head = "HTTP/1.1 301 Moved Permanently\r\ncontent-length: 0\r\nlocation: https://u:p@there/write?token=t\r\n\r\n";
         let (_, answer) = exchange(&[], head).await;
-        assert_eq!((answer.status, &*answer.excerpt), (301, "leads to https://there/write"));
+        assert_eq!((answer.status, &*answer.excerpt), (301, "redirects to https://there/write"));
     }
 
     #[tokio::test]
-    async fn a_token_that_the_receiver_repeats_is_masked() {
+    async fn token_echoed_by_receiver_is_masked() {
         let head = "HTTP/1.1 400 Bad Request\r\ncontent-length: 16\r\n\r\nbad s3cr3t-token";
         assert_eq!(&*exchange(&[], head).await.1.excerpt, "bad xxxxxxxxxxxx");
     }
 
     #[tokio::test]
-    async fn of_a_long_answer_the_beginning_is_kept() {
+    async fn long_response_is_truncated_to_excerpt() {
         let page = format!("<html>{}", "x".repeat(2 * MAX_ANSWER));
         let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{page}", page.len());
         let (_, answer) = exchange(&[], &head).await;
@@ -343,7 +346,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_without_an_end_is_one() {
+    async fn response_without_length_is_returned_after_timeout() {
         let (_, answer) = exchange(&[], "HTTP/1.1 200 OK\r\n\r\ntaken").await;
         assert_eq!((answer.status, &*answer.excerpt), (200, "taken"));
     }

@@ -296,7 +296,8 @@ impl<W: Writer> Running<W> {
             _ if lost > 0 => tracing::warn!(
                 remote_name,
                 lost,
-                "{rows} were lost as the endpoint changed: the disk queue can't be used"
+                unit = rows,
+                "data was lost while replacing the endpoint because the disk queue is unusable"
             ),
             _ => {}
         }
@@ -442,7 +443,7 @@ impl<W: Writer> Writing<W> {
                 let predecessor = predecessors.iter().find(|(successor, ..)| *successor == name);
                 let restored =
                     predecessor.and_then(|(_, old, endpoint)| self.restore(&name, old, endpoint, setup));
-                let stays = if restored.is_some() { "the last good arguments stay: " } else { "" };
+                let stays = if restored.is_some() { "keeping the last valid arguments: " } else { "" };
                 errors.push(format!("{stays}{error}"));
                 restored.ok_or(error)
             });
@@ -453,7 +454,7 @@ impl<W: Writer> Writing<W> {
                 }
                 Err(error) => {
                     if !known.iter().any(|(known, _)| *known == name) {
-                        tracing::warn!(%error, "an endpoint can't start; its data waits in memory");
+                        tracing::warn!(%error, "failed to start an endpoint; buffering its data in memory");
                     }
                     self.gaps.push((name, gap)); // until a later attempt succeeds
                 }
@@ -486,7 +487,10 @@ impl<W: Writer> Writing<W> {
             folders::follow::<W::Payload>(&moved, &own).ok()?;
         }
         let restored = self.start(name.to_owned(), endpoint.clone(), setup).ok()?;
-        tracing::warn!(remote_name = name, "the changed endpoint cannot start; its previous settings stay");
+        tracing::warn!(
+            remote_name = name,
+            "failed to start the changed endpoint; keeping its previous settings"
+        );
         Some(restored)
     }
 
@@ -533,7 +537,9 @@ impl<W: Writer> Writing<W> {
         let troubles: Vec<String> = rejected.into_iter().chain(troubles).collect();
         match forgotten {
             _ if !troubles.is_empty() => setup.health().unhealthy(troubles.join("; ")),
-            Some(forgotten) => setup.health().flawed(format!("delivering, but not all: {forgotten}")),
+            Some(forgotten) => {
+                setup.health().flawed(format!("delivering, but an orphaned queue exists: {forgotten}"))
+            }
             None => setup.health().healthy("delivering"),
         }
     }

@@ -75,7 +75,7 @@ fn targets(groups: Written, (meta_name, meta_value): (&str, &str)) -> Result<Vec
     for (index, group) in groups.unwrap_or_default().into_iter().enumerate() {
         let Some(Group { targets, labels }) = group else {
             return Err(format!(
-                "item {} of the list is null; write a group with targets, or remove it",
+                "item {} of the list is null; replace it with a target group or remove it",
                 index + 1
             ));
         };
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_become_targets_in_order_with_their_labels() {
+    fn groups_become_ordered_targets_with_labels() {
         let expected = [
             r#"{__address__="a:1", __meta_x="y", env="prod"}"#,
             r#"{__address__="b:1", __meta_x="y", env="prod"}"#,
@@ -120,13 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn the_address_is_the_targets_own_even_if_a_label_says_otherwise() {
+    fn target_address_overrides_address_label() {
         let json = br#"[{"targets":["a:1"],"labels":{"__address__":"label:1"}}]"#;
         assert_eq!(shown(from_json(json, META)), [r#"{__address__="a:1", __meta_x="y"}"#]);
     }
 
     #[test]
-    fn null_for_a_label_is_no_label_and_for_an_address_an_empty_one() {
+    fn null_label_is_absent_and_null_address_is_empty() {
         let expected = [r#"{__address__="a:1", __meta_x="y", site="s"}"#, r#"{__meta_x="y", site="s"}"#];
         assert_eq!(
             shown(from_json(br#"[{"targets":["a:1", null],"labels":{"site":"s","rack":null}}]"#, META)),
@@ -137,14 +137,14 @@ mod tests {
     }
 
     #[test]
-    fn keys_may_be_written_in_capitals_and_labels_keep_their_case() {
+    fn keys_are_case_insensitive_but_labels_are_not() {
         let expected = [r#"{Rack="1", __address__="a:1", __meta_x="y"}"#];
         assert_eq!(shown(from_json(br#"[{"TARGETS":["a:1"],"Labels":{"Rack":"1"}}]"#, META)), expected);
         assert_eq!(shown(from_yaml(b"- Targets: [a:1]\n  LABELS: {Rack: 1}\n", META)), expected);
     }
 
     #[test]
-    fn of_several_documents_the_first_counts() {
+    fn only_first_yaml_document_is_used() {
         for yaml in [
             "- targets: [a:1]\n---\n- targets: [b:1]\n",
             "---\n- targets: [a:1]\n...\n",
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_read_as_windows_saves_them() {
+    fn windows_encodings_and_line_endings_are_accepted() {
         let yaml = "- targets: ['a:1']\n  labels:\n    site: s\n";
         let json = "[{\"targets\": [\"a:1\"],\n\"labels\": {\"site\": \"s\"}}]\n";
         let expected = [r#"{__address__="a:1", __meta_x="y", site="s"}"#];
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn anchors_are_followed() {
+    fn yaml_anchors_are_resolved() {
         let yaml =
             "- targets: [a:1]\n  labels: &l {r: x}\n- targets: [b:1]\n  labels:\n    <<: *l\n    s: y\n";
         assert_eq!(
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_speak_of_the_file() {
+    fn errors_refer_to_file_position() {
         let error = |yaml: &str| from_yaml(yaml.as_bytes(), META).unwrap_err();
         assert_eq!(
             error("- targets: [a]\n  labels: {r: 1, r: 2}\n"),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn null_and_nothing_are_no_targets() {
+    fn null_and_empty_input_yield_no_targets() {
         for json in ["null", "[]", "[{}]", r#"[{"targets":null,"labels":null}]"#] {
             assert!(shown(from_json(json.as_bytes(), META)).is_empty(), "{json}");
         }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_list_of_groups_is_refused() {
+    fn invalid_group_list_is_rejected() {
         for json in [
             "",
             "{}",

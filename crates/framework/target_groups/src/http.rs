@@ -38,7 +38,7 @@ impl HttpList {
     pub async fn fetch(&self) -> Result<Vec<Target>, String> {
         let limit = self.interval;
         let fetched = tokio::time::timeout(limit, self.answer()).await;
-        fetched.unwrap_or_else(|_| Err(format!("{}: no answer within {limit:?}", self.url)))
+        fetched.unwrap_or_else(|_| Err(format!("{}: the request timed out after {limit:?}", self.url)))
     }
 
     async fn answer(&self) -> Result<Vec<Target>, String> {
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn content_types_are_those_that_prometheus_takes() {
+    fn accepted_content_types_match_prometheus() {
         for taken in [
             "application/json",
             " Application/JSON ",

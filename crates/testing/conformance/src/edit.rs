@@ -21,7 +21,9 @@ impl Example {
         let text = with_free_ports(text);
         let blocks = blocks_of(component, &text)?;
         let [short, full, ..] = &blocks[..] else {
-            return Err(format!("the example needs two blocks of {component}: a short one and a fuller one"));
+            return Err(format!(
+                "the example must have two blocks of {component}: a short one and a full one"
+            ));
         };
         let full_body = text[full.body.span.range()].to_owned();
         let short_text = replaced(&text, full.span(), "");
@@ -102,7 +104,7 @@ fn needed(block: &syntax::Field) -> String {
 fn blocks_of(component: &str, text: &str) -> Result<Vec<Block>, String> {
     let (file, diagnostics) = parse("example", text);
     if diagnostics.has_errors() {
-        return Err(format!("the example can't be read: {diagnostics}"));
+        return Err(format!("failed to parse the example: {diagnostics}"));
     }
     Ok(file.body.blocks().filter(|block| block.full_name() == component).cloned().collect())
 }
@@ -142,7 +144,7 @@ mod tests {
         "a.b \"x\" {\n\tlisten_port = 80\n}\n\na.b \"y\" {\n\tn = 2\n\tc {\n\t\td = 1\n\t}\n}\n";
 
     #[test]
-    fn the_fuller_block_stands_in_for_the_short_one() {
+    fn full_block_replaces_the_short_one() {
         let example = Example::read("a.b", TEXT).unwrap();
         assert_eq!((&*example.id, example.short.trim()), ("a.b.x", "a.b \"x\" {\n\tlisten_port = 0\n}"));
         assert_eq!(example.full.trim(), "a.b \"x\" {\n\tn = 2\n\tc {\n\t\td = 1\n\t}\n}");

@@ -63,7 +63,7 @@ impl Suite {
         let found = world::validate(self, &text);
         let wanted = format!(":{line}:");
         let told = found.iter().any(|told| told.contains(&wanted) && told.contains("no_such_argument"));
-        (!told).then(|| format!("an unknown argument in line {line} is not refused there: {found:?}"))
+        (!told).then(|| format!("an unknown argument on line {line} is not reported at that line: {found:?}"))
     }
 
     /// Loads the short block, the fuller block and the broken body in turn, then removes the component.
@@ -71,30 +71,31 @@ impl Suite {
         let mut findings = Vec::new();
         let world = World::start(self);
         findings.extend(world.load(&example.short).err().map(|error| format!("the short block: {error}")));
-        findings.extend(world.load(&example.full).err().map(|error| format!("the fuller block: {error}")));
-        findings.extend(world.trouble(&example.id).map(|health| format!("with the fuller block: {health}")));
+        findings.extend(world.load(&example.full).err().map(|error| format!("the full block: {error}")));
+        findings.extend(world.trouble(&example.id).map(|health| format!("with the full block: {health}")));
         if world.is_hidden(&example.id) {
-            findings.push("live debugging does not show what comes to it".to_owned());
+            findings.push("live debugging does not show the component's input".to_owned());
         }
         if let Some(broken) = broken {
             let before = world.arguments(&example.id);
             // A file that is read per request may be missing without failing a start either.
             let fails_start = || World::start(self).load(&example.with_body(broken)).is_err();
             if world.load(&example.with_body(broken)).is_ok() && fails_start() {
-                findings.push("arguments that fail a start don't fail the reload".to_owned());
+                findings.push("arguments that fail at startup do not fail the reload".to_owned());
             }
             if world.becomes_unhealthy(&example.id).is_none() {
-                findings.push("arguments that can't work don't show in the health".to_owned());
+                findings.push("unusable arguments are not reported in the health".to_owned());
             }
             if world.arguments(&example.id) != before && world.is_gone(&example.id) {
-                findings.push("arguments that can't work end the component".to_owned());
+                findings.push("unusable arguments stop the component".to_owned());
             }
             findings.extend(world.load(&example.full).err());
-            findings
-                .extend(world.trouble(&example.id).map(|health| format!("after good arguments: {health}")));
+            findings.extend(
+                world.trouble(&example.id).map(|health| format!("after restoring valid arguments: {health}")),
+            );
         }
         findings.extend(world.load("").err());
-        findings.extend(world.left_behind().map(|left| format!("after its removal {left}")));
+        findings.extend(world.left_behind().map(|left| format!("after removal, {left}")));
         findings.extend(world.end());
         findings
     }
@@ -118,11 +119,16 @@ impl Suite {
         world.collected.set_room(Room::Blocked);
         let told = sink::room_behind(component.name, &exports)?;
         if told != Room::Blocked {
-            return Some(format!("its queues are blocked and it says {told:?}: `queues` forgets some"));
+            return Some(format!(
+                "downstream queues are blocked but the component reports {told:?}: `queues` omits some"
+            ));
         }
         world.collected.set_room(Room::Full);
-        (sink::room_behind(component.name, &exports)? == Room::Free)
-            .then(|| "its queues are full and it says that there is room: see `Passage`".to_owned())
+        (sink::room_behind(component.name, &exports)? == Room::Free).then(|| {
+            "downstream queues are full but the component reports available capacity: see \
+                 `TransientBuffer`"
+                .to_owned()
+        })
     }
 
     fn keeps_secrets(&self, component: &Registration, example: &Example) -> Vec<String> {

@@ -36,7 +36,10 @@ pub(crate) fn captured() -> &'static Log {
         let subscriber = tracing_subscriber::fmt().with_max_level(LevelFilter::DEBUG).with_ansi(false);
         let subscriber = subscriber.with_writer(move || writer.clone()).finish();
         // With another subscriber installed, the log checks would pass vacuously.
-        assert!(tracing::subscriber::set_global_default(subscriber).is_ok(), "this process logs elsewhere");
+        assert!(
+            tracing::subscriber::set_global_default(subscriber).is_ok(),
+            "a global tracing subscriber is already installed"
+        );
         log
     })
 }

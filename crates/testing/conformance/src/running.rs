@@ -91,9 +91,9 @@ impl Running {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(SOON, wait)
-            .await
-            .unwrap_or_else(|_| panic!("{state} {part:?} awaited: {:?}", self.control.health()))
+        tokio::time::timeout(SOON, wait).await.unwrap_or_else(|_| {
+            panic!("timed out waiting for health {state} with {part:?}: {:?}", self.control.health())
+        })
     }
 
     /// Returns the component's debug info.
@@ -116,7 +116,7 @@ impl Running {
     /// Stops the component as if a reload had removed it.
     pub async fn stop(self) {
         self.control.stop(Stop::Removed);
-        tokio::time::timeout(SOON, self.task).await.expect("did not stop").unwrap().unwrap();
+        tokio::time::timeout(SOON, self.task).await.expect("the component did not stop").unwrap().unwrap();
     }
 }
 

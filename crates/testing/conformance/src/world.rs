@@ -40,8 +40,9 @@ pub(crate) fn validate(suite: &Suite, text: &str) -> Vec<String> {
 impl World {
     pub fn start(suite: &Suite) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let runtime = runtime.unwrap_or_else(|error| panic!("no runtime: {error}"));
-        let storage = tempfile::tempdir().unwrap_or_else(|error| panic!("no folder: {error}"));
+        let runtime = runtime.unwrap_or_else(|error| panic!("failed to create the runtime: {error}"));
+        let storage = tempfile::tempdir()
+            .unwrap_or_else(|error| panic!("failed to create a temporary directory: {error}"));
         let collected = Collected::default();
         let options = Options {
             families: with_sink(suite.families),
@@ -54,7 +55,8 @@ impl World {
             removal_deadline: END,
             on_logging: Arc::new(|_| {}),
         };
-        let controller = Controller::start(options).unwrap_or_else(|error| panic!("no controller: {error}"));
+        let controller = Controller::start(options)
+            .unwrap_or_else(|error| panic!("failed to start the controller: {error}"));
         Self {
             runtime,
             controller,
@@ -82,7 +84,7 @@ impl World {
     /// addresses in examples are unreachable.
     pub fn trouble(&self, id: &str) -> Option<String> {
         match self.health(id) {
-            None => Some("it is not there".to_owned()),
+            None => Some("the component does not exist".to_owned()),
             Some(health) if health.state == HealthState::Exited => Some(health.message),
             Some(health) if health.message.starts_with("component failed") => Some(health.message),
             Some(_) => None,
@@ -167,7 +169,7 @@ impl World {
             let global = prometheus::gather();
             let some: Vec<&str> =
                 global.iter().map(|family| family.name()).chain(of_components).take(SHOWN).collect();
-            some.is_empty().then_some(()).ok_or_else(|| format!("metrics are left: {some:?}"))
+            some.is_empty().then_some(()).ok_or_else(|| format!("metrics remain registered: {some:?}"))
         };
         soon(self.patience, || left().ok()).is_none().then(|| left().err().unwrap_or_default())
     }
@@ -176,12 +178,12 @@ impl World {
     pub fn end(self) -> Option<String> {
         let unfinished = self.runtime.block_on(self.controller.shutdown(END));
         if !unfinished.is_empty() {
-            return Some(format!("does not end within {END:?}: {unfinished:?}"));
+            return Some(format!("components did not stop within {END:?}: {unfinished:?}"));
         }
         drop(self.controller);
         let tasks = || self.runtime.metrics().num_alive_tasks();
         let ended = soon(self.patience, || (tasks() == 0).then_some(()));
-        let left = ended.is_none().then(|| format!("{} tasks are left after the end", tasks()));
+        let left = ended.is_none().then(|| format!("{} tasks are still running after shutdown", tasks()));
         self.runtime.shutdown_background();
         left
     }

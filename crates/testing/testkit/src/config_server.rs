@@ -27,7 +27,7 @@ struct State {
 
 /// A request from a collector.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(missing_docs, reason = "named like the messages")]
+#[expect(missing_docs, reason = "the variants are named after the RPC messages")]
 pub enum Asked {
     Register(RegisterCollectorRequest),
     Config(GetConfigRequest),
@@ -80,7 +80,7 @@ impl State {
             _ => return answer(404, r#"{"code":"unimplemented","message":"no such method"}"#),
         };
         let Some(asked) = asked.ok().filter(|_| is_connect && is_proto) else {
-            return answer(400, r#"{"code":"invalid_argument","message":"this is no message"}"#);
+            return answer(400, r#"{"code":"invalid_argument","message":"invalid request message"}"#);
         };
         let body = match &asked {
             Asked::Config(request) => self.config(&request.hash).encode_to_vec(),

@@ -179,7 +179,7 @@ async fn error(source: &Kubernetes) -> DiscoveryError {
 }
 
 #[tokio::test]
-async fn pods_that_run_or_start_are_peers_ready_or_not() {
+async fn running_and_pending_pods_are_peers_even_if_not_ready() {
     let api = Api::start(|_| {
         let mut unready = pod("Running", "10.0.0.2");
         unready["status"]["conditions"] = json!([{ "type": "Ready", "status": "False" }]);
@@ -207,7 +207,7 @@ async fn pods_that_run_or_start_are_peers_ready_or_not() {
 }
 
 #[tokio::test]
-async fn ports_and_host_addresses_are_taken_as_in_go_discover() {
+async fn ports_and_host_addresses_match_go_discover() {
     let api = Api::start(|_| {
         let pod = || pod("Running", "10.0.0.1");
         list(
@@ -225,7 +225,7 @@ async fn ports_and_host_addresses_are_taken_as_in_go_discover() {
 }
 
 #[tokio::test]
-async fn long_lists_come_in_pages_and_endless_ones_end() {
+async fn lists_are_paginated_up_to_a_page_limit() {
     let api = Api::start(|asked| match asked.query("continue") {
         None => list(&[pod("Running", "10.0.0.1")], "page 2/&"),
         Some("page 2/&") => list(&[pod("Running", "10.0.0.2")], ""),
@@ -243,7 +243,7 @@ async fn long_lists_come_in_pages_and_endless_ones_end() {
 }
 
 #[tokio::test]
-async fn a_renewed_token_is_used() {
+async fn uses_renewed_token() {
     let api = Api::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
     let source = api.source("provider=k8s");
     found(&source).await;
@@ -253,7 +253,7 @@ async fn a_renewed_token_is_used() {
 }
 
 #[tokio::test]
-async fn refusals_name_the_rule_that_is_missing_and_never_the_selectors() {
+async fn api_errors_name_the_missing_rule_and_omit_selectors() {
     let flag = "provider=k8s namespace=monitoring label_selector=\"secret in (hunter2)\"";
     let forbidden =
         "pods is forbidden: User \"system:serviceaccount:monitoring:default\" cannot list resource \"pods\"";
@@ -267,8 +267,8 @@ async fn refusals_name_the_rule_that_is_missing_and_never_the_selectors() {
         ),
         (400, "unable to parse requirement: hunter2", "400", "label_selector"),
         (404, "not found", "404", "Kubernetes API server"),
-        (410, "the provided continue parameter is too old", "changed while it was read", "tried again"),
-        (500, "hunter2", "500", "tried again"),
+        (410, "the provided continue parameter is too old", "changed during pagination", "will be retried"),
+        (500, "hunter2", "500", "will be retried"),
     ] {
         let api = Api::start(move |_| refusal(code, message)).await;
         let error = error(&api.source(flag)).await;
@@ -278,7 +278,7 @@ async fn refusals_name_the_rule_that_is_missing_and_never_the_selectors() {
 }
 
 #[tokio::test]
-async fn what_is_no_list_of_pods_is_an_error_within_bounds() {
+async fn invalid_or_oversized_pod_list_is_an_error() {
     for body in ["", "hunter2", "{}"] {
         let api = Api::start(move |_| (200, body.to_owned())).await;
         let error = error(&api.source("provider=k8s")).await;
@@ -290,7 +290,7 @@ async fn what_is_no_list_of_pods_is_an_error_within_bounds() {
 }
 
 #[tokio::test]
-async fn failures_before_the_answer_name_their_step_and_not_the_question() {
+async fn transport_errors_name_the_step_and_omit_the_query() {
     let flag = "provider=k8s label_selector=\"secret in (hunter2)\"";
     let api = Api::start(|_| list(&[], "")).await;
     std::fs::write(api.pod.path().join("ca.crt"), acceptor().1).unwrap();
@@ -317,7 +317,7 @@ async fn failures_before_the_answer_name_their_step_and_not_the_question() {
 }
 
 #[tokio::test]
-async fn a_kubeconfig_leads_to_its_server_with_a_token_or_a_certificate() {
+async fn kubeconfig_provides_server_and_credentials() {
     let api = Api::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
     let folder = api.pod.path();
     let kubeconfig = |user: &str, ca: &str| {
@@ -374,7 +374,7 @@ async fn a_kubeconfig_leads_to_its_server_with_a_token_or_a_certificate() {
 }
 
 #[test]
-fn outside_of_kubernetes_a_kubeconfig_is_asked_for() {
+fn kubeconfig_is_required_outside_kubernetes() {
     let around = Surroundings {
         environment: Environment::of([("HOME", "/nowhere")]),
         service_account: "/nowhere".into(),
@@ -384,7 +384,7 @@ fn outside_of_kubernetes_a_kubeconfig_is_asked_for() {
 }
 
 #[tokio::test]
-async fn the_endpoints_of_a_service_are_listed_only_with_permission() {
+async fn service_endpoints_are_listed_only_with_permission() {
     use cluster::ServiceEndpoints as _;
 
     for (allowed, expected) in [(true, vec![IpAddr::from([10, 0, 0, 1])]), (false, Vec::new())] {

@@ -1,4 +1,4 @@
-//! The simulated cluster: time, the event queue and the event handlers. `judge` verifies the outcome.
+//! The simulated cluster: time, the event queue and the event handlers. `verify` checks the outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -179,7 +179,7 @@ impl Cluster {
         let Some(woken) = self.nodes.get_mut(&node) else { return };
         woken.stalled = false;
         self.silent_since.remove(&node);
-        self.log.note(self.now, format_args!("node-{node} wakes"));
+        self.log.note(self.now, format_args!("node-{node} resumes"));
         self.spread(node);
         for event in self.backlog.remove(&node).unwrap_or_default() {
             self.happen(event);

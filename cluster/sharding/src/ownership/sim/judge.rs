@@ -162,7 +162,10 @@ impl Cluster {
             summary.scrapes += scrapers.len();
             summary.doubled += scrapers.len() - 1;
             if clock.instant(clock.slot_at(*instant)) != *instant {
-                self.log.violation(format!("{name} scraped for {}, which is no slot", since_start(*instant)));
+                self.log.violation(format!(
+                    "{name} scraped for {}, which is not a slot start",
+                    since_start(*instant)
+                ));
             }
             if scrapers.len() > 1 && !self.may_double(*instant, scrapers) {
                 self.log
@@ -193,8 +196,10 @@ impl Cluster {
         }
         let most = self.log.may_miss_at_most(plan);
         if missed.len() as u64 > most {
-            self.log
-                .violation(format!("{name} not scraped {} times, the faults excuse {most}", missed.len()));
+            self.log.violation(format!(
+                "{name} missed {} scrapes, but the faults allow only {most}",
+                missed.len()
+            ));
         }
     }
 
@@ -214,7 +219,7 @@ impl Cluster {
         let ends = self.log.ends.get(&(domain_of(plan.domain), plan.key)).cloned().unwrap_or_default();
         for end in ends.into_iter().filter(|end| scrapes.keys().any(|instant| instant > end)) {
             self.log.violation(format!(
-                "the series of key {:x} ended at {}, and it was scraped on",
+                "the series of key {:x} ended at {}, but the key was scraped afterwards",
                 plan.key,
                 since_start(end)
             ));
@@ -266,14 +271,16 @@ impl Cluster {
                 entries.iter().map(|(owner, node)| (*node, owner.proposed.clone())).collect();
             if held.len() != 1 || moving > 0 {
                 self.log.violation(format!(
-                    "key {key:x} is held by {held:?} in the end, {moving} under way, proposed {proposals:?}"
+                    "final state: key {key:x} is held by {held:?}, {moving} handovers in progress, \
+                     proposed {proposals:?}"
                 ));
             } else if proposals
                 .iter()
                 .any(|(_, proposed)| proposed.as_deref() != Some(&*super::node::name_of(held[0])))
             {
                 self.log.violation(format!(
-                    "key {key:x} is held by {held:?} in the end, but proposed are {proposals:?}"
+                    "final state: key {key:x} is held by {held:?}, but the proposed owners are \
+                     {proposals:?}"
                 ));
             }
         }
@@ -293,7 +300,7 @@ impl Cluster {
             };
             let [first, second] = [0, COPY].map(held);
             if first == second {
-                self.log.violation(format!("both copies of key {:x} are held by {first:?}", plan.key));
+                self.log.violation(format!("both replicas of key {:x} are held by {first:?}", plan.key));
             }
         }
     }

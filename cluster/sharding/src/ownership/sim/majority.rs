@@ -80,7 +80,7 @@ impl Cluster {
         sight.works = works;
         running.machine.require_answers(true);
         if stops {
-            self.log.note(now, format_args!("node-{node} is out of touch with the majority"));
+            self.log.note(now, format_args!("node-{node} lost quorum"));
             self.input(node, Ownership::isolate);
         }
     }

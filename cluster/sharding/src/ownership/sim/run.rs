@@ -82,7 +82,10 @@ impl Cluster {
         let calm = matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets);
         if calm && !gone.loops.is_empty() && believed.iter().any(|node| node.state == NodeState::Participant)
         {
-            self.log.violation(format!("node-{node} left with {:?}", gone.loops.keys().collect::<Vec<_>>()));
+            self.log.violation(format!(
+                "node-{node} exited while still holding {:?}",
+                gone.loops.keys().collect::<Vec<_>>()
+            ));
         }
         self.spread(node);
         self.hang_up(node);
@@ -211,12 +214,13 @@ impl Cluster {
         let address = (start.domain.clone(), start.key);
         let before = running.loops.get(&address);
         if before.is_some() && start.reason != StartReason::Rescheduled {
-            self.log.violation(format!("node-{node} is to start {address:?}, which runs"));
+            self.log
+                .violation(format!("node-{node} received a start for {address:?}, which is already running"));
         }
         if start.state.is_none()
             && matches!(start.reason, StartReason::Handover { .. } | StartReason::Returned { .. })
         {
-            self.log.violation(format!("node-{node} gets {address:?} without its state"));
+            self.log.violation(format!("node-{node} received {address:?} without its state"));
         }
         let generation = self.now * 1_000 + before.map_or(0, |before| before.generation % 1_000 + 1);
         let stopping = !running.keys.contains_key(&(plan.domain, plan.key));
@@ -258,7 +262,7 @@ impl Cluster {
         let running = self.nodes.get_mut(&node).unwrap();
         let address = (domain.clone(), key);
         let Some(stopped) = running.loops.get_mut(&address) else {
-            self.log.violation(format!("node-{node} is to stop {address:?}, which does not run"));
+            self.log.violation(format!("node-{node} received a stop for {address:?}, which is not running"));
             return;
         };
         if *reason == StopReason::Undiscovered {

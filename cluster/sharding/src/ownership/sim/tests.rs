@@ -54,7 +54,7 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Vec<Summary>, Vec<String>) {
 }
 
 #[test]
-fn every_key_is_scraped_once_per_slot_whatever_happens_to_the_cluster() {
+fn every_key_is_scraped_once_per_slot_under_all_faults() {
     if let Some(seed) = number("SIM_SEED") {
         println!("{:?}", run(seed, None, true).unwrap());
         return;
@@ -74,7 +74,7 @@ fn every_key_is_scraped_once_per_slot_whatever_happens_to_the_cluster() {
 }
 
 #[test]
-fn under_majority_no_key_ever_has_two_owners() {
+fn majority_policy_never_gives_a_key_two_owners() {
     let seeds = number("SIM_MAJORITY_SEEDS").unwrap_or(MAJORITY_RUNS);
     let (totals, failures) = run_all(MAJORITY_SEEDS..MAJORITY_SEEDS + seeds);
     let mut all = Summary::default();
@@ -108,7 +108,7 @@ const MUTANTS: [(Mutant, Class); 12] = [
 ];
 
 #[test]
-fn each_broken_rule_is_noticed() {
+fn simulation_detects_every_mutant() {
     let mut missed = Vec::new();
     for (mutant, class) in MUTANTS {
         let mut seeds = (0..).filter(|seed| Script::class_of(*seed) == class).take(MUTANT_RUNS as usize);
@@ -117,7 +117,7 @@ fn each_broken_rule_is_noticed() {
             None => missed.push(mutant),
         }
     }
-    assert!(missed.is_empty(), "not noticed within {MUTANT_RUNS} runs: {missed:?}");
+    assert!(missed.is_empty(), "mutants not detected within {MUTANT_RUNS} runs: {missed:?}");
 }
 
 /// Injected faults for the `majority` policy.
@@ -129,7 +129,7 @@ const QUORUM_MUTANTS: [quorum::Mutant; 4] = [
 ];
 
 #[test]
-fn each_broken_rule_of_the_majority_is_noticed() {
+fn simulation_detects_every_quorum_mutant() {
     let is_doubled =
         |violation: &String| violation.contains("is held by node-") || violation.contains("scraped twice");
     let mut missed = Vec::new();
@@ -146,11 +146,11 @@ fn each_broken_rule_of_the_majority_is_noticed() {
             None => missed.push(mutant),
         }
     }
-    assert!(missed.is_empty(), "not noticed within {MUTANT_RUNS} runs: {missed:?}");
+    assert!(missed.is_empty(), "mutants not detected within {MUTANT_RUNS} runs: {missed:?}");
 }
 
 #[test]
-fn a_run_replays_exactly_from_its_seed() {
+fn run_is_deterministic_for_a_seed() {
     for seed in 0..12 {
         let trace = |_| {
             let mut cluster = Cluster::new(Script::of(seed), None, false);

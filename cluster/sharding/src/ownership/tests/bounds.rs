@@ -30,7 +30,7 @@ fn sends(actions: &[Action]) -> impl Iterator<Item = (&Name, &Message)> {
 }
 
 #[test]
-fn a_change_in_a_large_cluster_costs_one_small_frame_per_peer_and_kind() {
+fn large_cluster_change_sends_one_frame_per_peer_and_kind() {
     let now = Now { mono_ms: 1, wall_ms: 1_700_000_000_000 };
     let mut machine = Ownership::new(Settings::new("test", "node-007", 1), now);
     let specs: Vec<KeySpec> = (0..20_000).map(|key| KeySpec { key, interval_ms: 15_000 }).collect();
@@ -45,14 +45,14 @@ fn a_change_in_a_large_cluster_costs_one_small_frame_per_peer_and_kind() {
         }
     }
     let own = 20_000 - queries;
-    assert_eq!(wants, own * 149, "each own key is asked for at each peer");
-    assert!((70..=220).contains(&own), "a share is 133 keys, this one {own}");
+    assert_eq!(wants, own * 149, "each own key must be requested from each peer");
+    assert!((70..=220).contains(&own), "expected about 133 keys, got {own}");
     assert_eq!(sends(&opening).count(), 2 * 149);
-    assert!(machine.set_view(now, large_view(150)).is_empty(), "an equal view costs nothing");
+    assert!(machine.set_view(now, large_view(150)).is_empty(), "an identical view must produce no actions");
 }
 
 #[test]
-fn many_keys_for_one_peer_are_split_into_bounded_frames() {
+fn many_keys_are_split_into_bounded_frames() {
     let mut rig = Rig::cluster(&["a", "b"]);
     rig.deaf.insert("b".into(), Vec::new());
     rig.keys("a", 0..50_000);
@@ -68,7 +68,7 @@ fn many_keys_for_one_peer_are_split_into_bounded_frames() {
 }
 
 #[test]
-fn keys_and_domains_that_only_peers_speak_of_are_bounded_and_forgotten() {
+fn undiscovered_keys_and_domains_are_bounded_and_expire() {
     let mut rig = Rig::cluster(&["a", "b"]);
     rig.deaf.insert("b".into(), Vec::new());
     let want = |domain: String, keys: Vec<u64>| Envelope {
@@ -92,7 +92,7 @@ fn keys_and_domains_that_only_peers_speak_of_are_bounded_and_forgotten() {
     assert_eq!(machine.domains.len(), 4_096);
     assert_eq!(machine.domains.values().map(|domain| domain.keys.len()).sum::<usize>(), 1 << 17);
     let answered = rig.sent("a").iter().filter(|(_, message)| matches!(message, Message::Answer(_))).count();
-    assert_eq!(answered, 5_018, "what is not remembered is answered all the same");
+    assert_eq!(answered, 5_018, "requests beyond the limits must still get a response");
     for _ in 0..38 {
         rig.at += 2_000;
         rig.input("a", Ownership::tick);
@@ -101,7 +101,7 @@ fn keys_and_domains_that_only_peers_speak_of_are_bounded_and_forgotten() {
 }
 
 #[test]
-fn a_state_that_is_too_large_stays_behind_and_is_counted() {
+fn oversized_state_is_dropped_and_counted() {
     let mut rig = Rig::new(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -120,7 +120,7 @@ fn a_state_that_is_too_large_stays_behind_and_is_counted() {
 }
 
 #[test]
-fn a_large_move_goes_in_parts_and_loses_nothing() {
+fn large_handover_is_batched_without_losing_keys() {
     let mut rig = Rig::new(&["a", "b"]);
     let keys = keys_of("b", &["a", "b"], 5_000);
     rig.keys("a", keys.clone());
@@ -142,7 +142,7 @@ fn a_large_move_goes_in_parts_and_loses_nothing() {
 }
 
 #[test]
-fn a_peer_that_says_anything_does_not_confuse_a_machine() {
+fn random_messages_keep_machine_consistent() {
     let mut rng = StdRng::seed_from_u64(7);
     let mut rig = Rig::cluster(&["a", "b", "c"]);
     rig.deaf.insert("b".into(), Vec::new());
@@ -165,7 +165,7 @@ fn a_peer_that_says_anything_does_not_confuse_a_machine() {
                     let runs = !running.insert(start.key);
                     assert_eq!(runs, start.reason == StartReason::Rescheduled, "{start:?}");
                 }
-                Action::Stop { key, .. } => assert!(running.remove(key), "{key} does not run"),
+                Action::Stop { key, .. } => assert!(running.remove(key), "{key} is not running"),
                 _ => {}
             }
         }
@@ -213,7 +213,7 @@ fn anything(rng: &mut StdRng) -> Message {
 }
 
 #[test]
-fn duplicates_in_views_and_key_sets_do_no_harm() {
+fn duplicates_in_views_and_key_sets_are_ignored() {
     let mut rig = Rig::new(&["a"]);
     let twice = [("a", NodeState::Participant), ("a", NodeState::Participant), ("b", NodeState::Viewer)];
     rig.input("a", |machine, now| {
@@ -227,7 +227,7 @@ fn duplicates_in_views_and_key_sets_do_no_harm() {
 }
 
 #[test]
-fn keys_that_were_left_wait_for_a_new_owner_that_can_not_have_all_at_once() {
+fn retained_keys_wait_for_batched_handover() {
     let mut rig = Rig::new(&["a", "b"]);
     let keys: Vec<u64> = (1..=5_000).collect();
     rig.keys("a", keys.clone());
@@ -241,5 +241,5 @@ fn keys_that_were_left_wait_for_a_new_owner_that_can_not_have_all_at_once() {
     rig.pass(20_000);
     let phase = |rig: &Rig, phase| rig.machines["a"].owners().filter(|owner| owner.phase == phase).count();
     assert_eq!((phase(&rig, Phase::Releasing), phase(&rig, Phase::Left)), (4_096, 904));
-    assert!(!rig.stops("a").contains(&StopReason::Undiscovered), "b still asks for them");
+    assert!(!rig.stops("a").contains(&StopReason::Undiscovered), "b is still requesting the keys");
 }

@@ -7,23 +7,23 @@ use crate::ownership::{
 };
 
 #[test]
-fn nothing_is_claimed_before_the_view_is_complete_the_cluster_large_enough_and_oneself_a_participant() {
+fn claim_requires_synced_view_min_size_and_participant_state() {
     let mut rig = Rig::new(&["a"]);
     rig.keys("a", [1, 2]);
     assert!(rig.starts("a").is_empty(), "no view");
     let full = view(&[("a", NodeState::Participant)]);
     rig.input("a", |machine, now| machine.set_view(now, View { ready: false, ..full.clone() }));
-    assert!(rig.starts("a").is_empty(), "a cluster that is too small");
+    assert!(rig.starts("a").is_empty(), "cluster too small");
     rig.input("a", |machine, now| machine.set_view(now, View { synced: false, ..full.clone() }));
-    assert!(rig.starts("a").is_empty(), "an incomplete view");
+    assert!(rig.starts("a").is_empty(), "incomplete view");
     rig.view_of("a", &[("a", NodeState::Viewer)]);
-    assert!(rig.starts("a").is_empty(), "a viewer");
+    assert!(rig.starts("a").is_empty(), "node is a viewer");
     rig.view("a", &["a"]);
     assert_eq!(rig.starts("a").len(), 2);
 }
 
 #[test]
-fn a_cluster_that_shrinks_below_its_minimum_goes_on() {
+fn claims_continue_when_cluster_shrinks_below_minimum() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1]);
     let small = View { ready: false, ..view(&[("a", NodeState::Participant)]) };
@@ -34,7 +34,7 @@ fn a_cluster_that_shrinks_below_its_minimum_goes_on() {
 }
 
 #[test]
-fn a_free_key_starts_with_the_next_slot() {
+fn free_key_starts_at_next_slot() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1]);
     let start = rig.last_start("a");
@@ -43,7 +43,7 @@ fn a_free_key_starts_with_the_next_slot() {
 }
 
 #[test]
-fn a_newcomer_takes_its_keys_over_with_state_and_the_slot_after_the_last() {
+fn new_node_takes_over_keys_with_state_at_next_slot() {
     let mut rig = Rig::new(&["a", "b"]);
     let keys = keys_of("b", &["a", "b"], 3);
     rig.keys("a", keys.clone());
@@ -70,7 +70,7 @@ fn a_newcomer_takes_its_keys_over_with_state_and_the_slot_after_the_last() {
 }
 
 #[test]
-fn an_owner_whose_view_differs_keeps_the_key_until_it_agrees() {
+fn owner_keeps_key_until_views_agree() {
     let mut rig = Rig::new(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -79,14 +79,14 @@ fn an_owner_whose_view_differs_keeps_the_key_until_it_agrees() {
     rig.view("b", &["a", "b"]);
     rig.pass(1_000);
     assert_eq!(rig.owners(key), ["a"]);
-    assert!(rig.machines["b"].counters().busy_received >= 2, "it asks again");
+    assert!(rig.machines["b"].counters().busy_received >= 2, "the request must be retried");
     rig.view("a", &["a", "b"]);
     rig.pass(1_700);
     assert_eq!(rig.owners(key), ["b"]);
 }
 
 #[test]
-fn whoever_a_pointer_names_is_asked_before_a_free_key_is_started() {
+fn pointer_target_is_queried_before_free_key_starts() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.deaf.insert("a".into(), Vec::new());
@@ -99,15 +99,15 @@ fn whoever_a_pointer_names_is_asked_before_a_free_key_is_started() {
     let (asked, Message::Want { keys, .. }) = rig.sent("b").pop().unwrap() else { panic!() };
     assert_eq!((&*asked, keys), ("stranger", vec![key]));
     rig.pass(3_900);
-    assert!(rig.starts("b").is_empty(), "it may hold the key");
+    assert!(rig.starts("b").is_empty(), "the pointer target may hold the key");
     rig.pass(200);
     rig.hear("a");
     rig.pass(1_000);
-    assert_eq!(rig.starts("b").len(), 1, "nobody by that name was ever heard of");
+    assert_eq!(rig.starts("b").len(), 1, "the pointer target never responded and has expired");
 }
 
 #[test]
-fn a_key_that_went_to_a_node_believed_dead_is_not_started_while_somebody_believes_it_alive() {
+fn claim_waits_while_pointer_target_is_disputed() {
     let names = ["a", "b", "c"];
     let mut rig = Rig::cluster(&names);
     let key = keys_of("b", &["a", "b"], 1)[0];
@@ -125,14 +125,14 @@ fn a_key_that_went_to_a_node_believed_dead_is_not_started_while_somebody_believe
     let asked = rig.sent("b").len();
     rig.pass(300);
     assert!(rig.starts("b").is_empty());
-    assert!(rig.sent("b").len() > asked, "a is asked again");
+    assert!(rig.sent("b").len() > asked, "the request to a must be retried");
     let before_its_end = answer(claim, pointer(0));
     rig.input("b", |machine, now| machine.receive(now, "a", before_its_end));
-    assert_eq!(rig.starts("b").len(), 1, "an earlier life is over for certain");
+    assert_eq!(rig.starts("b").len(), 1, "an earlier incarnation has definitely ended");
 }
 
 #[test]
-fn consents_do_not_outlive_a_peer_that_had_refused() {
+fn consents_are_invalidated_when_rejecting_peer_leaves() {
     let names = ["a", "b", "c"];
     let mut rig = Rig::new(&names);
     let ring = crate::ring::Ring::new(["a", "c"]);
@@ -148,11 +148,11 @@ fn consents_do_not_outlive_a_peer_that_had_refused() {
     assert_eq!(rig.owners(key), ["c"]);
     rig.machines.remove("a");
     rig.view("b", &["b", "c"]);
-    assert_eq!(rig.owners(key), ["c"], "a has handed the key on before it went");
+    assert_eq!(rig.owners(key), ["c"], "a handed the key over before it left");
 }
 
 #[test]
-fn a_live_peer_that_never_answers_holds_a_claim_up_for_ten_seconds() {
+fn unresponsive_peer_delays_claim_by_ten_seconds() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.deaf.insert("a".into(), Vec::new());
@@ -165,7 +165,7 @@ fn a_live_peer_that_never_answers_holds_a_claim_up_for_ten_seconds() {
 }
 
 #[test]
-fn a_dead_peers_keys_are_claimed_and_named_after_it() {
+fn dead_peers_keys_are_claimed_and_report_previous_owner() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -176,11 +176,11 @@ fn a_dead_peers_keys_are_claimed_and_named_after_it() {
     let start = rig.last_start("b");
     assert_eq!(start.reason, StartReason::Free { left: Some(Name::from("a")) });
     rig.view("b", &["a", "b"]);
-    assert_eq!(rig.owners(key), ["b"], "a view that lags behind does not bring it back");
+    assert_eq!(rig.owners(key), ["b"], "a stale view must not revive the peer");
 }
 
 #[test]
-fn messages_of_and_for_other_lives_are_dropped_and_counted() {
+fn messages_for_other_incarnations_are_dropped_and_counted() {
     let mut rig = Rig::cluster(&["a", "b"]);
     rig.keys("a", [1]);
     let want = Message::Want { claim: 1, keys: vec![1] };
@@ -196,7 +196,7 @@ fn messages_of_and_for_other_lives_are_dropped_and_counted() {
 }
 
 #[test]
-fn two_owners_that_meet_become_one() {
+fn duplicate_owner_stops_when_views_merge() {
     let mut rig = Rig::new(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -212,7 +212,7 @@ fn two_owners_that_meet_become_one() {
 }
 
 #[test]
-fn two_owners_hand_over_to_a_third_node_that_should_hold_the_key() {
+fn duplicate_owners_hand_over_to_proposed_owner() {
     let mut rig = Rig::new(&["a", "b", "c"]);
     let key = keys_of("c", &["a", "b", "c"], 1)[0];
     for name in ["a", "b", "c"] {
@@ -225,11 +225,11 @@ fn two_owners_hand_over_to_a_third_node_that_should_hold_the_key() {
     }
     rig.pass(1_000);
     assert_eq!(rig.owners(key), ["c"]);
-    assert_eq!(rig.starts("c").len(), 1, "the second token ends here");
+    assert_eq!(rig.starts("c").len(), 1, "the second token must be discarded");
 }
 
 #[test]
-fn domains_do_not_touch_each_other() {
+fn domains_are_independent() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1]);
     let specs = [KeySpec { key: 1, interval_ms: INTERVAL_MS }];

@@ -17,7 +17,7 @@ fn cluster() -> (Rig, u64) {
 }
 
 #[test]
-fn a_gap_below_the_bound_costs_nothing() {
+fn short_stall_does_not_fence() {
     let (mut rig, key) = cluster();
     rig.at += 2_999;
     rig.input("a", Ownership::tick);
@@ -26,20 +26,20 @@ fn a_gap_below_the_bound_costs_nothing() {
 }
 
 #[test]
-fn a_late_node_stops_everything_and_waits_for_a_view_that_is_newer() {
+fn fenced_node_stops_keys_until_newer_view() {
     let (mut rig, key) = cluster();
     rig.at += 3_000;
     rig.view("a", &NAMES);
     assert!(rig.did("a", &Action::Fence { late_ms: 3_000 }));
     rig.pass(2_000);
-    assert_eq!(rig.owner("a", key).phase, Phase::Idle, "the view that came with the fence is older than it");
+    assert_eq!(rig.owner("a", key).phase, Phase::Idle, "the view that triggered the fence predates it");
     rig.view("a", &NAMES);
     assert_eq!(rig.owners(key), ["a"]);
     assert_eq!(rig.machines["a"].counters().fences, 1);
 }
 
 #[test]
-fn any_input_notices_that_the_node_was_late() {
+fn every_input_detects_a_stall() {
     for input in 0..6 {
         let (mut rig, key) = cluster();
         rig.at += 20_000;
@@ -57,13 +57,13 @@ fn any_input_notices_that_the_node_was_late() {
 }
 
 #[test]
-fn scrapes_may_begin_only_within_the_bound_after_the_last_input() {
+fn scrape_deadline_follows_last_input() {
     let (rig, _) = cluster();
     assert_eq!(rig.machines["a"].scrape_until_ms(), rig.now("a").mono_ms + 3_000);
 }
 
 #[test]
-fn a_late_node_asks_anew_and_leaves_alone_what_was_taken_meanwhile() {
+fn fenced_node_reclaims_keys_by_handover() {
     let (mut rig, key) = cluster();
     rig.deaf.insert("a".into(), Vec::new());
     let late = rig.at + 20_000;
@@ -77,14 +77,14 @@ fn a_late_node_asks_anew_and_leaves_alone_what_was_taken_meanwhile() {
     rig.hear("a");
     rig.input("a", Ownership::tick);
     rig.view("a", &NAMES);
-    assert_eq!(rig.owners(key), ["b"], "it took the key while a was silent");
+    assert_eq!(rig.owners(key), ["b"], "b claimed the key while a was stalled");
     rig.view("b", &NAMES);
     rig.pass(2_000);
-    assert_eq!(rig.owners(key), ["a"], "and hands it back");
+    assert_eq!(rig.owners(key), ["a"], "b must hand the key back");
 }
 
 #[test]
-fn a_grant_for_a_claim_from_before_the_fence_is_declined() {
+fn grant_for_claim_before_fence_is_declined() {
     let mut rig = Rig::new(&NAMES);
     let key = keys_of("b", &NAMES, 1)[0];
     rig.keys("a", [key]);
@@ -96,15 +96,15 @@ fn a_grant_for_a_claim_from_before_the_fence_is_declined() {
     rig.at += 3_000;
     rig.input("b", Ownership::tick);
     rig.input("a", Ownership::tick);
-    assert_eq!(rig.machines["a"].counters().fences, 1, "so is a");
+    assert_eq!(rig.machines["a"].counters().fences, 1, "a must be fenced too");
     let stopped = rig.stopped("a", key);
     rig.input("a", |machine, now| machine.stopped(now, super::rig::DOMAIN, vec![stopped]));
-    assert!(rig.owners(key).is_empty(), "a's answer comes too late: the key was fenced off");
+    assert!(rig.owners(key).is_empty(), "the stop response arrived after the key was fenced");
     assert!(rig.starts("b").is_empty());
 }
 
 #[test]
-fn a_late_new_owner_declines_and_the_present_owner_goes_on() {
+fn fenced_new_owner_declines_and_current_owner_resumes() {
     let mut rig = Rig::new(&NAMES);
     let key = keys_of("b", &NAMES, 1)[0];
     rig.keys("a", [key]);

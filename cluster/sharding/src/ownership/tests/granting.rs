@@ -5,18 +5,18 @@ use crate::ownership::{Answer, Grant, KeySpec, Message, Name, NodeState, Phase, 
 use crate::slots::SlotClock;
 
 #[test]
-fn a_grant_that_comes_within_the_next_slot_starts_it_at_once() {
+fn grant_during_next_slot_starts_it_immediately() {
     let (mut rig, key) = releasing();
     let stopped = rig.stopped("a", key);
     let last = stopped.last_slot.unwrap();
     rig.pass(INTERVAL_MS);
     rig.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
     assert_eq!(rig.last_start("b").first_slot, last + 1);
-    assert_eq!(clock(key).slot_at(rig.now("b").wall_ms), last + 1, "which has begun");
+    assert_eq!(clock(key).slot_at(rig.now("b").wall_ms), last + 1, "the slot must already have started");
 }
 
 #[test]
-fn a_grant_that_comes_later_starts_with_the_current_slot() {
+fn late_grant_starts_at_current_slot() {
     let (mut rig, key) = releasing();
     let stopped = rig.stopped("a", key);
     rig.pass(3 * INTERVAL_MS);
@@ -25,7 +25,7 @@ fn a_grant_that_comes_later_starts_with_the_current_slot() {
 }
 
 #[test]
-fn an_owner_that_never_scraped_hands_its_first_slot_over() {
+fn owner_without_scrapes_hands_over_its_first_slot() {
     let (mut rig, key) = releasing();
     let first = rig.starts("a")[0].first_slot;
     let mut stopped = rig.stopped("a", key);
@@ -36,13 +36,13 @@ fn an_owner_that_never_scraped_hands_its_first_slot_over() {
 }
 
 #[test]
-fn a_grant_is_repeated_until_it_is_acknowledged_and_taken_once() {
+fn grant_is_resent_until_acknowledged_and_accepted_once() {
     let (mut rig, key) = releasing();
     rig.deaf.insert("b".into(), Vec::new());
     let stopped = rig.stopped("a", key);
     rig.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
     rig.pass(1_700);
-    assert_eq!(rig.machines["a"].counters().grants_resent, 2, "after half a second and one more");
+    assert_eq!(rig.machines["a"].counters().grants_resent, 2, "expected retries after 0.5 s and 1.5 s");
     rig.hear("b");
     assert_eq!(rig.starts("b").len(), 1);
     assert_eq!(rig.owners(key), ["b"]);
@@ -50,7 +50,7 @@ fn a_grant_is_repeated_until_it_is_acknowledged_and_taken_once() {
 }
 
 #[test]
-fn a_grant_that_comes_again_after_the_key_was_handed_on_starts_nothing() {
+fn resent_grant_after_further_handover_starts_nothing() {
     let (mut rig, key) = releasing();
     let stopped = rig.stopped("a", key);
     rig.deaf.insert("a".into(), Vec::new());
@@ -61,16 +61,16 @@ fn a_grant_that_comes_again_after_the_key_was_handed_on_starts_nothing() {
     rig.input("b", |machine, now| machine.receive(now, "a", want));
     let taken = envelope(Message::Ack { taken: vec![(key, 77)], declined: Vec::new() });
     rig.input("b", |machine, now| machine.receive(now, "a", taken));
-    assert!(rig.owners(key).is_empty(), "b has handed it on");
+    assert!(rig.owners(key).is_empty(), "b has handed the key over");
     rig.pass(1_000);
-    assert!(rig.machines["a"].counters().grants_resent > 0, "a does not know yet that b ever had it");
+    assert!(rig.machines["a"].counters().grants_resent > 0, "a has not received the acknowledgement yet");
     assert_eq!(rig.starts("b").len(), 1);
     rig.hear("a");
     assert_eq!(rig.machines["a"].counters().moves_out, 1);
 }
 
 #[test]
-fn a_grant_is_repeated_at_once_on_a_new_stream() {
+fn grant_is_resent_immediately_on_reconnect() {
     let (mut rig, key) = releasing();
     rig.deaf.insert("b".into(), Vec::new());
     let stopped = rig.stopped("a", key);
@@ -81,7 +81,7 @@ fn a_grant_is_repeated_at_once_on_a_new_stream() {
 }
 
 #[test]
-fn a_token_on_its_way_to_a_peer_that_goes_is_claimed_by_whom_the_ring_proposes() {
+fn token_sent_to_departed_peer_is_reclaimed() {
     let (mut rig, key) = releasing();
     rig.deaf.insert("b".into(), Vec::new());
     let stopped = rig.stopped("a", key);
@@ -94,7 +94,7 @@ fn a_token_on_its_way_to_a_peer_that_goes_is_claimed_by_whom_the_ring_proposes()
 }
 
 #[test]
-fn a_declined_key_is_taken_back_with_its_state() {
+fn declined_key_resumes_with_its_state() {
     let (mut rig, key) = releasing();
     rig.keys("b", []);
     let stopped = rig.stopped("a", key);
@@ -109,7 +109,7 @@ fn a_declined_key_is_taken_back_with_its_state() {
 }
 
 #[test]
-fn a_key_that_is_known_is_taken_even_if_it_is_not_wanted_any_more() {
+fn discovered_key_is_accepted_after_claim_is_canceled() {
     let (mut rig, key) = releasing();
     rig.input("b", |machine, now| {
         machine.set_view(now, view(&[("a", NodeState::Participant), ("b", NodeState::Viewer)]))
@@ -117,11 +117,11 @@ fn a_key_that_is_known_is_taken_even_if_it_is_not_wanted_any_more() {
     assert_eq!(rig.owner("b", key).phase, Phase::Idle);
     let stopped = rig.stopped("a", key);
     rig.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
-    assert!(rig.starts("b").len() == 1, "somebody must hold it");
+    assert!(rig.starts("b").len() == 1, "some node must hold the key");
 }
 
 #[test]
-fn what_was_never_asked_is_neither_answered_nor_granted() {
+fn unsolicited_responses_and_grants_are_ignored() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.deaf.insert("a".into(), Vec::new());
@@ -134,11 +134,11 @@ fn what_was_never_asked_is_neither_answered_nor_granted() {
     assert!(rig.starts("b").is_empty());
     rig.hear("a");
     rig.pass(1_000);
-    assert_eq!(rig.owners(key), ["b"], "nor is a true grant or consent later lost for it");
+    assert_eq!(rig.owners(key), ["b"], "a later valid grant or consent must still be accepted");
 }
 
 #[test]
-fn a_grant_from_a_clock_gone_wrong_is_not_waited_for() {
+fn grant_timestamp_from_faulty_clock_is_clamped() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.deaf.insert("a".into(), Vec::new());
@@ -152,7 +152,7 @@ fn a_grant_from_a_clock_gone_wrong_is_not_waited_for() {
 }
 
 #[test]
-fn a_changed_interval_gives_the_key_a_new_schedule_and_no_new_owner() {
+fn interval_change_reschedules_key_without_moving_it() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1]);
     let specs = [KeySpec { key: 1, interval_ms: 30_000 }];
@@ -162,11 +162,11 @@ fn a_changed_interval_gives_the_key_a_new_schedule_and_no_new_owner() {
     assert_eq!(start.first_slot, SlotClock::new("test", 1, 30_000).next_after(rig.now("a").wall_ms));
     assert!(rig.stops("a").is_empty());
     rig.input("a", |machine, now| machine.set_keys(now, DOMAIN, &specs));
-    assert_eq!(rig.starts("a").len(), 2, "an equal set changes nothing");
+    assert_eq!(rig.starts("a").len(), 2, "an identical key set must not be a change");
 }
 
 #[test]
-fn nodes_that_disagree_about_an_interval_still_agree_on_time() {
+fn handover_works_between_nodes_with_different_intervals() {
     let (mut rig, key) = releasing();
     let specs = [KeySpec { key, interval_ms: 3_000 }];
     rig.input("b", |machine, now| machine.set_keys(now, DOMAIN, &specs));
@@ -180,7 +180,7 @@ fn nodes_that_disagree_about_an_interval_still_agree_on_time() {
 }
 
 #[test]
-fn the_snapshot_tells_who_holds_a_key_why_and_since_when() {
+fn snapshot_reports_owner_reason_and_time() {
     let (mut rig, key) = releasing();
     let stopped = rig.stopped("a", key);
     rig.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
@@ -195,12 +195,12 @@ fn the_snapshot_tells_who_holds_a_key_why_and_since_when() {
 }
 
 #[test]
-fn what_was_declined_once_stays_declined_however_often_it_comes() {
+fn resent_grant_is_declined_again() {
     let (mut rig, key) = releasing();
     rig.keys("b", []);
     let stopped = vec![rig.stopped("a", key)];
     rig.input("a", |machine, now| machine.stopped(now, DOMAIN, stopped));
-    assert_eq!(rig.owners(key), ["a"], "b does not know it any more");
+    assert_eq!(rig.owners(key), ["a"], "b no longer discovers the key");
     let sent = rig.sent("a");
     let grant = sent
         .iter()
@@ -210,5 +210,5 @@ fn what_was_declined_once_stays_declined_however_often_it_comes() {
     rig.deaf.insert("a".into(), Vec::new());
     rig.keys("b", [key]);
     rig.input("b", |machine, now| machine.receive(now, "a", envelope(grant)));
-    assert_eq!(rig.owners(key), ["a"], "a was told that it keeps it");
+    assert_eq!(rig.owners(key), ["a"], "b already declined this grant");
 }

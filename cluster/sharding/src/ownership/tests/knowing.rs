@@ -6,7 +6,7 @@ use crate::ownership::{Message, Phase, StartReason, StopReason};
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
 #[test]
-fn a_key_that_its_proposed_owner_does_not_know_is_held_by_exactly_one_of_those_that_do() {
+fn key_missing_on_proposed_owner_has_one_fallback_owner() {
     for key in keys_of("a", &NAMES, 20) {
         let mut rig = Rig::cluster(&NAMES);
         rig.keys("a", []);
@@ -16,12 +16,15 @@ fn a_key_that_its_proposed_owner_does_not_know_is_held_by_exactly_one_of_those_t
         let owners = rig.owners(key);
         assert!(owners == ["b"] || owners == ["c"], "{owners:?}");
         let (b, c) = (rig.starts("b"), rig.starts("c"));
-        assert!(b.len() == 1 && c.len() <= 1, "b, which knew it first, hands over to c or keeps it");
+        assert!(
+            b.len() == 1 && c.len() <= 1,
+            "b discovered the key first and must keep it or hand it over to c"
+        );
     }
 }
 
 #[test]
-fn a_key_that_only_one_node_knows_is_held_there() {
+fn key_discovered_by_one_node_is_held_there() {
     let mut rig = Rig::cluster(&NAMES);
     let key = keys_of("a", &NAMES, 1)[0];
     rig.keys("c", [key]);
@@ -30,7 +33,7 @@ fn a_key_that_only_one_node_knows_is_held_there() {
 }
 
 #[test]
-fn a_proposed_owner_that_discovers_a_key_later_takes_it_over() {
+fn proposed_owner_takes_over_after_late_discovery() {
     let mut rig = Rig::cluster(&NAMES);
     let key = keys_of("a", &NAMES, 1)[0];
     rig.keys("b", [key]);
@@ -39,11 +42,11 @@ fn a_proposed_owner_that_discovers_a_key_later_takes_it_over() {
     rig.keys("a", [key]);
     rig.pass(1_000);
     assert_eq!(rig.owners(key), ["a"]);
-    assert!(rig.last_start("a").state.is_some(), "from its previous owner");
+    assert!(rig.last_start("a").state.is_some(), "the state must come from the previous owner");
 }
 
 #[test]
-fn a_proposed_owner_that_has_not_discovered_a_key_never_takes_it_away() {
+fn proposed_owner_never_takes_undiscovered_key() {
     let mut rig = Rig::new(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -56,7 +59,7 @@ fn a_proposed_owner_that_has_not_discovered_a_key_never_takes_it_away() {
 }
 
 #[test]
-fn a_key_that_its_present_owner_loses_sight_of_goes_with_its_series_to_one_that_knows_it() {
+fn key_lost_by_owner_is_handed_over_with_state() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -68,7 +71,7 @@ fn a_key_that_its_present_owner_loses_sight_of_goes_with_its_series_to_one_that_
 }
 
 #[test]
-fn a_key_that_nobody_knows_any_more_ends_once_and_where_it_was_held_last() {
+fn key_lost_by_all_nodes_ends_once_on_last_owner() {
     let mut rig = Rig::cluster(&NAMES);
     let key = keys_of("a", &NAMES, 1)[0];
     for name in NAMES {
@@ -82,7 +85,7 @@ fn a_key_that_nobody_knows_any_more_ends_once_and_where_it_was_held_last() {
     assert!(rig.owners(key).is_empty());
     assert!(
         NAMES.iter().all(|name| !rig.stops(name).contains(&StopReason::Undiscovered)),
-        "c waits for somebody who still knows it"
+        "c must retain the key for a peer that may still discover it"
     );
     rig.pass(5_000);
     let ends: Vec<usize> = NAMES
@@ -93,7 +96,7 @@ fn a_key_that_nobody_knows_any_more_ends_once_and_where_it_was_held_last() {
 }
 
 #[test]
-fn a_key_that_goes_to_a_node_which_loses_sight_of_it_meanwhile_still_ends_once() {
+fn key_lost_during_handover_ends_once() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -112,7 +115,7 @@ fn a_key_that_goes_to_a_node_which_loses_sight_of_it_meanwhile_still_ends_once()
 }
 
 #[test]
-fn a_node_alone_ends_what_it_no_longer_knows_at_once() {
+fn single_node_ends_lost_key_immediately() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1]);
     rig.keys("a", []);
@@ -120,7 +123,7 @@ fn a_node_alone_ends_what_it_no_longer_knows_at_once() {
 }
 
 #[test]
-fn a_key_that_comes_back_before_anybody_took_it_is_scraped_on() {
+fn rediscovered_key_resumes_on_same_node() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -134,7 +137,7 @@ fn a_key_that_comes_back_before_anybody_took_it_is_scraped_on() {
 }
 
 #[test]
-fn a_key_whose_component_has_gone_ends_at_once() {
+fn removing_domain_ends_keys_immediately() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -145,7 +148,7 @@ fn a_key_whose_component_has_gone_ends_at_once() {
 }
 
 #[test]
-fn who_takes_a_key_that_was_let_go_begins_after_its_last_slot_even_with_a_slow_clock() {
+fn new_owner_with_slow_clock_starts_after_last_slot() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -161,7 +164,7 @@ fn who_takes_a_key_that_was_let_go_begins_after_its_last_slot_even_with_a_slow_c
 }
 
 #[test]
-fn a_question_that_is_lost_is_asked_again() {
+fn lost_query_is_retried() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.deaf.insert("a".into(), Vec::new());
@@ -174,7 +177,7 @@ fn a_question_that_is_lost_is_asked_again() {
 }
 
 #[test]
-fn what_a_peer_forgot_without_being_heard_comes_out_at_the_next_audit() {
+fn audit_recovers_from_lost_forgot_message() {
     let mut rig = Rig::cluster(&["a", "b"]);
     let key = keys_of("a", &["a", "b"], 1)[0];
     rig.keys("a", [key]);
@@ -189,7 +192,7 @@ fn what_a_peer_forgot_without_being_heard_comes_out_at_the_next_audit() {
 }
 
 #[test]
-fn a_cluster_at_rest_is_silent_between_audits() {
+fn idle_cluster_sends_nothing_between_audits() {
     let mut rig = Rig::cluster(&NAMES);
     let keys: Vec<u64> = (0..200).collect();
     for name in NAMES {
@@ -204,7 +207,7 @@ fn a_cluster_at_rest_is_silent_between_audits() {
 }
 
 #[test]
-fn a_proposed_owner_behind_a_cut_link_does_not_keep_a_key_that_a_third_can_reach() {
+fn duplicate_from_link_failure_ends_after_reconnect() {
     let mut rig = Rig::cluster(&NAMES);
     let key = keys_of("a", &NAMES, 1)[0];
     for name in NAMES {
@@ -219,5 +222,5 @@ fn a_proposed_owner_behind_a_cut_link_does_not_keep_a_key_that_a_third_can_reach
     rig.input("a", |machine, now| machine.peer_connected(now, "b"));
     rig.keys("a", [key, 1_000_000]);
     rig.pass(65_000);
-    assert_eq!(rig.owners(key), ["a"], "a was heard again");
+    assert_eq!(rig.owners(key), ["a"], "a is reachable again");
 }

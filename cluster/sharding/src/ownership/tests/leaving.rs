@@ -17,12 +17,12 @@ fn cluster(keys: &[u64]) -> Rig {
 }
 
 #[test]
-fn a_leaving_node_keeps_its_keys_until_they_are_taken_and_then_reports() {
+fn leaving_node_drains_after_keys_are_taken_over() {
     let keys = keys_of("a", &NAMES, 10);
     let mut rig = cluster(&keys);
     rig.view_of("a", &LEAVING);
     rig.pass(1_000);
-    assert!(keys.iter().all(|key| rig.owners(*key) == ["a"]), "nobody else knows yet");
+    assert!(keys.iter().all(|key| rig.owners(*key) == ["a"]), "no peer has seen the new state yet");
     assert!(!rig.did("a", &Action::Drained));
     rig.view_of("b", &LEAVING);
     rig.view_of("c", &LEAVING);
@@ -35,7 +35,7 @@ fn a_leaving_node_keeps_its_keys_until_they_are_taken_and_then_reports() {
 }
 
 #[test]
-fn a_leaving_node_grants_to_whoever_asks() {
+fn leaving_node_grants_every_request() {
     let keys = keys_of("a", &NAMES, 10);
     let mut rig = cluster(&keys);
     rig.view_of("a", &LEAVING);
@@ -45,7 +45,7 @@ fn a_leaving_node_grants_to_whoever_asks() {
 }
 
 #[test]
-fn a_single_node_leaves_at_once() {
+fn single_node_drains_immediately() {
     let mut rig = Rig::cluster(&["a"]);
     rig.keys("a", [1, 2]);
     rig.view_of("a", &LEAVING[..1]);
@@ -53,7 +53,7 @@ fn a_single_node_leaves_at_once() {
 }
 
 #[test]
-fn a_leaving_node_does_not_wait_for_keys_that_nobody_else_knows() {
+fn leaving_node_gives_up_keys_that_no_peer_discovers() {
     let key = keys_of("b", &NAMES, 1)[0];
     let mut rig = Rig::cluster(&NAMES);
     rig.keys("a", [key]);
@@ -63,13 +63,13 @@ fn a_leaving_node_does_not_wait_for_keys_that_nobody_else_knows() {
         rig.view_of(name, &LEAVING);
     }
     rig.pass(4_800);
-    assert!(!rig.did("a", &Action::Drained), "it gives others time to discover it");
+    assert!(!rig.did("a", &Action::Drained), "the node must give peers time to discover the key");
     rig.pass(400);
     assert!(rig.did("a", &Action::Drained));
 }
 
 #[test]
-fn a_leaving_node_that_sees_viewers_only_gives_them_time_to_take_part() {
+fn leaving_node_waits_for_viewers_to_become_participants() {
     let mut rig = Rig::new(&["a", "b"]);
     rig.keys("a", [1]);
     rig.keys("b", [1]);
@@ -78,12 +78,12 @@ fn a_leaving_node_that_sees_viewers_only_gives_them_time_to_take_part() {
     rig.pass(2_000);
     assert!(!rig.did("a", &Action::Drained));
     rig.view_of("b", &LEAVING[..2]);
-    assert_eq!(rig.owners(1), ["b"], "its want is granted although a's view still calls it a viewer");
+    assert_eq!(rig.owners(1), ["b"], "b's want must be granted although a still sees b as a viewer");
     assert!(rig.did("a", &Action::Drained));
 }
 
 #[test]
-fn a_leaving_node_waits_for_what_it_asked_for_and_hands_it_on() {
+fn leaving_node_awaits_pending_grant_and_hands_it_over() {
     let mut rig = Rig::new(&NAMES);
     let key = keys_of("a", &NAMES, 1)[0];
     rig.keys("a", [key]);
@@ -96,14 +96,14 @@ fn a_leaving_node_waits_for_what_it_asked_for_and_hands_it_on() {
     assert!(!rig.did("a", &Action::Drained), "b is about to grant");
     let stopped = rig.stopped("b", key);
     rig.input("b", |machine, now| machine.stopped(now, super::rig::DOMAIN, vec![stopped]));
-    assert_eq!(rig.starts("a").len(), 1, "it takes what comes");
+    assert_eq!(rig.starts("a").len(), 1, "a must accept the pending grant");
     rig.pass(2_000);
-    assert_eq!(rig.owners(key), ["b"], "and hands it on");
+    assert_eq!(rig.owners(key), ["b"], "a must hand the key over again");
     assert!(rig.did("a", &Action::Drained));
 }
 
 #[test]
-fn a_node_that_has_reported_takes_nothing_any_more() {
+fn drained_node_accepts_no_keys() {
     let key = keys_of("a", &["a", "b"], 1)[0];
     let mut rig = Rig::cluster(&["a", "b"]);
     rig.keys("a", [key]);

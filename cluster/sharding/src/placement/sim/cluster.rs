@@ -109,7 +109,7 @@ impl Cluster {
 
     /// Runs the script and stops at the first violation.
     pub(super) fn run(&mut self) -> Result<(), String> {
-        self.reconcile("the start")?;
+        self.reconcile("initial state")?;
         for event in self.script.events.clone() {
             // Keep at least two nodes, so that there is load to balance.
             let event = if self.nodes.len() < 3 { Event::Join } else { event };
@@ -135,7 +135,7 @@ impl Cluster {
                 let name = self.leaver();
                 self.leave(name);
                 if !soon {
-                    self.reconcile("a node that will be back went")?;
+                    self.reconcile("node stopped for a restart")?;
                 }
                 self.nodes.push(name_of(name));
                 self.change_ring();
@@ -192,7 +192,7 @@ impl Cluster {
             Err(error) => Some(Err(error)),
         });
         at_rest
-            .unwrap_or_else(|| Err(format!("keys go on moving after {tables} tables")))
+            .unwrap_or_else(|| Err(format!("keys are still moving after {tables} tables")))
             .map_err(|error| format!("{after}: {error}"))?;
         Judge::judge_shares(self).map_err(|error| format!("{after}: {error}"))?;
         self.at_rest = self.owners();
@@ -212,7 +212,8 @@ impl Cluster {
         let again = moves.iter().filter(|moves| **moves > 1).count();
         if tables > LOOKS / 3 || again > 0 {
             return Err(format!(
-                "{after}: {tables} tables moved keys, {again} of them again, though weights only swayed by 2 %"
+                "{after}: {tables} tables moved keys and {again} keys moved repeatedly, although weights \
+                 fluctuated by only 2%"
             ));
         }
         Ok(())
@@ -232,12 +233,12 @@ impl Cluster {
             return Ok(usize::MAX);
         }
         let plan = plan(&proposal, &self.table, &reports, "author", &mut self.memory)
-            .ok_or("nothing was planned")?;
+            .ok_or("no plan was produced")?;
         self.table = plan.table;
         let moved = self.follow();
         (moved.values().sum::<usize>() == plan.moved)
             .then_some(plan.moved)
-            .ok_or("other keys moved than were planned".to_owned())?;
+            .ok_or("the moved keys differ from the plan".to_owned())?;
         match moved.values().max() {
             Some(most) if *most > HEAVIEST => Err(format!("{most} keys left a node at once")),
             _ => Ok(plan.moved),

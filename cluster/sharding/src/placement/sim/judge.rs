@@ -55,7 +55,8 @@ impl Judge {
             let share = (level - giants).max(0.0);
             if (light - share).abs() > slack {
                 return Err(format!(
-                    "{name} has {light} of what is light, and its share is {share}, with {giants} in giants: {nodes:?}"
+                    "{name} has light load {light}, but its share is {share} with {giants} in giants: \
+                     {nodes:?}"
                 ));
             }
         }
@@ -80,7 +81,7 @@ impl Judge {
         let too_many =
             |giants: &Vec<u64>| giants.len() > 1 && giants.iter().sum::<u64>() as f64 > 1.5 * share;
         match held.iter().any(Vec::is_empty) && held.iter().any(too_many) {
-            true => Err(format!("a node has several giants and another none: {held:?}")),
+            true => Err(format!("one node has several giants while another has none: {held:?}")),
             false => Ok(()),
         }
     }
@@ -90,7 +91,7 @@ impl Judge {
         cluster.keys.iter().for_each(|held| _ = places.entry(held.key).or_default().insert(&held.owner));
         match places.values().all(|nodes| nodes.len() == cluster.script.copies as usize) {
             true => Ok(()),
-            false => Err("two copies of a key are on one node".to_owned()),
+            false => Err("two replicas of a key are on the same node".to_owned()),
         }
     }
 
@@ -105,7 +106,7 @@ impl Judge {
         };
         match others == 0 || (cluster.script.class == Class::Thousands && cluster.nodes.iter().all(close)) {
             true => Ok(()),
-            false => Err(format!("{others} of {} keys are not where the forecast had them", real.len())),
+            false => Err(format!("{others} of {} keys differ from the forecast", real.len())),
         }
     }
 
@@ -142,7 +143,8 @@ impl Judge {
         match moved <= bound {
             true => Ok(()),
             false => Err(format!(
-                "{event:?} moved {moved:.1} shares of nodes that stayed, with {giants} giants, and {bound} are enough"
+                "{event:?} moved {moved:.1} shares from remaining nodes with {giants} giants; the limit \
+                 is {bound}"
             )),
         }
     }

@@ -29,14 +29,14 @@ fn failures(seeds: std::ops::Range<u64>, shares_by_mean: bool) -> Vec<String> {
 }
 
 #[test]
-fn every_node_has_its_share_of_what_no_giant_holds() {
+fn light_load_is_balanced_around_giants() {
     let seeds = number("SIM_SEED").map_or(0..number("SIM_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
     let failures = failures(seeds, false);
     assert!(failures.is_empty(), "{} runs failed:\n{}", failures.len(), failures.join("\n"));
 }
 
 #[test]
-fn shares_by_the_mean_are_noticed_wherever_there_is_a_giant() {
+fn simulation_detects_mean_based_shares() {
     let failures = failures(0..30, true);
     for class in [Class::OneGiant, Class::SeveralGiants, Class::Thousands] {
         assert!(
@@ -50,12 +50,13 @@ fn shares_by_the_mean_are_noticed_wherever_there_is_a_giant() {
 /// Measures the time to plan a table and a forecast.
 /// `cargo test -p cluster measures_planning -- --ignored --nocapture`
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "benchmark"]
 fn measures_planning() {
     for (nodes, keys) in [(5, 1_000), (5, 10_000), (5, 100_000), (50, 100_000), (150, 1_000_000)] {
         let [first, next, forecast] = Cluster::measured(nodes, keys);
         println!(
-            "{nodes} nodes, {keys} keys: {first:?} for the first table, {next:?} for one that moves nothing, {forecast:?} for a forecast"
+            "{nodes} nodes, {keys} keys: {first:?} for the first table, {next:?} for a table without \
+             moves, {forecast:?} for a forecast"
         );
     }
 }

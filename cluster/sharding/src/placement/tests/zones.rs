@@ -26,7 +26,7 @@ fn at_home(cluster: &Cluster) -> f64 {
 }
 
 #[test]
-fn all_keys_go_to_their_zones_where_those_are_equally_loaded() {
+fn keys_move_to_their_zones_when_zones_are_balanced() {
     for (nodes, keys) in [(3, 3), (3, 12), (6, 600), (3, 9_000), (150, 15_000)] {
         let mut cluster = zoned(nodes, equal(keys), &ZONES);
         cluster.rest();
@@ -39,7 +39,7 @@ fn all_keys_go_to_their_zones_where_those_are_equally_loaded() {
 }
 
 #[test]
-fn even_loads_go_before_zones() {
+fn load_balance_takes_priority_over_zones() {
     let mut cluster = zoned(6, equal(600), &["a", "a", "a", "nowhere"]);
     cluster.rest();
     assert!(cluster.worst() <= 1.0 && at_home(&cluster) > 0.33, "{}", at_home(&cluster));
@@ -47,7 +47,7 @@ fn even_loads_go_before_zones() {
 }
 
 #[test]
-fn keys_that_their_zone_has_no_room_for_hide_no_others_from_the_author() {
+fn keys_of_full_zone_do_not_hide_others_from_reports() {
     let mut cluster = zoned(3, equal(18_000), &["a", "a", "a", "a", "a", "a", "a", "a", "b", "c"]);
     let rests = (0..40).any(|_| {
         let reports = cluster.reports(HEAVIEST);
@@ -60,11 +60,11 @@ fn keys_that_their_zone_has_no_room_for_hide_no_others_from_the_author() {
     let away =
         of_small_zones.filter(|(key, node)| cluster.zone_of(**key).as_ref() != cluster.zones.get(*node));
     let away = away.count();
-    assert!(rests && away < 36 && cluster.worst() <= 1.0, "{away} of 3,600 are away");
+    assert!(rests && away < 36 && cluster.worst() <= 1.0, "{away} of 3,600 keys are outside their zone");
 }
 
 #[test]
-fn with_keys_of_all_weights_a_cluster_comes_to_rest_and_a_newcomer_moves_little() {
+fn mixed_weights_converge_and_join_moves_little() {
     for seed in 0..40 {
         let nodes = 3 * (1 + seed as usize % 4);
         let mut cluster = zoned(nodes, mix(200 * nodes as u64, seed), &ZONES);
@@ -79,19 +79,19 @@ fn with_keys_of_all_weights_a_cluster_comes_to_rest_and_a_newcomer_moves_little(
 }
 
 #[test]
-fn a_table_that_cannot_hold_all_keys_brings_home_what_it_can() {
+fn full_table_still_moves_some_keys_to_their_zones() {
     let mut cluster = zoned(240, equal(240_000), &ZONES);
     cluster.rest();
     assert!(at_home(&cluster) > 0.6, "{}", at_home(&cluster));
 }
 
 #[test]
-fn zones_wait_until_all_nodes_tell_them() {
+fn zone_moves_wait_until_all_nodes_report_zones() {
     let mut cluster = zoned(3, equal(600), &[]);
     cluster.rest();
     cluster.key_zones = ZONES.map(Name::from).into();
     let mut reports = cluster.reports(HEAVIEST);
-    reports[1].tells_zones = false;
+    reports[1].includes_zones = false;
     assert_eq!(
         plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.memory).unwrap().moved,
         0

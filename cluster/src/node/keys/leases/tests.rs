@@ -29,7 +29,9 @@ impl Fixture {
         claims.set_keys(vec![KeySpec { key: 7, interval_ms: 1_000 }]);
         let mut this = Self { leases: KeyLeases::new(&cx, clock, node), cx, requests, claims };
         this.view(&[("me", NodeState::Participant)]);
-        let Some(ClaimEvent::Start(start)) = this.after(0) else { panic!("the key is free") };
+        let Some(ClaimEvent::Start(start)) = this.after(0) else {
+            panic!("expected a start event for the free key")
+        };
         (this, start.lease)
     }
 
@@ -53,7 +55,9 @@ impl Fixture {
         let message = Message::Want { claim: 1, keys: vec![7] };
         let envelope = Envelope { from_incarnation: 1, to_incarnation: 1, domain: "d".into(), message };
         self.leases.receive(&mut self.cx, "b", envelope);
-        let Some(ClaimEvent::Stop(stop)) = self.after(0) else { panic!("the key is wanted") };
+        let Some(ClaimEvent::Stop(stop)) = self.after(0) else {
+            panic!("expected a stop event for the requested key")
+        };
         stop.handover.unwrap()
     }
 
@@ -72,7 +76,7 @@ impl Fixture {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_is_granted_after_its_lease_is_closed_with_what_the_component_says() {
+async fn key_is_granted_with_component_state_after_lease_closes() {
     let (mut node, lease) = Fixture::holding();
     assert!(lease.is_held());
     let handover = node.handover();
@@ -83,7 +87,7 @@ async fn a_key_is_granted_after_its_lease_is_closed_with_what_the_component_says
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_component_that_says_nothing_holds_a_key_up_for_two_seconds() {
+async fn unresponsive_component_delays_handover_by_two_seconds() {
     let (mut node, _) = Fixture::holding();
     let _unanswered = node.handover();
     node.after(1_999);
@@ -93,7 +97,7 @@ async fn a_component_that_says_nothing_holds_a_key_up_for_two_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_slot_begins_without_the_majority_or_after_the_node_was_late() {
+async fn no_slot_begins_without_quorum_or_after_stall() {
     let (mut node, lease) = Fixture::holding();
     node.leases.set_node_lease(0);
     assert!(!lease.is_held());
@@ -103,7 +107,7 @@ async fn no_slot_begins_without_the_majority_or_after_the_node_was_late() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_extended_handover_waits_for_a_slow_pull_but_not_forever() {
+async fn extended_handover_waits_until_extended_timeout() {
     for is_completed in [true, false] {
         let (mut node, _) = Fixture::holding();
         let handover = node.handover();
@@ -121,7 +125,7 @@ async fn an_extended_handover_waits_for_a_slow_pull_but_not_forever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_owner_repeats_an_interrupted_slot() {
+async fn next_owner_repeats_interrupted_slot() {
     let last_ms = |is_interrupted: bool| {
         let (mut node, lease) = Fixture::holding();
         assert!(lease.begin(node.cx.clock.wall_ms / 1_000 + 3));

@@ -41,7 +41,7 @@ fn addr(name: &str) -> SocketAddr {
 }
 
 #[test]
-fn the_younger_dials_at_once_and_the_older_asks_to_be_called_back() {
+fn younger_node_dials_and_older_requests_call_back() {
     let mut node = Fixture::among(&["a", "z"]);
     assert_eq!(node.after(0), [(addr("a"), 1)]);
     assert_eq!(node.after(300), [(addr("z"), 2)]);
@@ -51,7 +51,7 @@ fn the_younger_dials_at_once_and_the_older_asks_to_be_called_back() {
 }
 
 #[test]
-fn an_earlier_release_is_dialled_as_soon_as_it_has_dialled() {
+fn simplex_peer_is_dialed_back_immediately() {
     let mut node = Fixture::among(&["z"]);
     assert!(node.after(0).is_empty() && !node.accept("z", None));
     let dial = node.after(0)[0];
@@ -59,7 +59,7 @@ fn an_earlier_release_is_dialled_as_soon_as_it_has_dialled() {
 }
 
 #[test]
-fn when_a_stream_breaks_the_older_dials_at_once_too_and_tells_all_of_a_refusal() {
+fn broken_stream_is_redialed_and_refusal_is_broadcast() {
     let mut node = Fixture::among(&["z"]);
     node.accept("z", Some(100));
     node.fail((addr("z"), 100), FrameError::Closed);
@@ -73,7 +73,7 @@ fn when_a_stream_breaks_the_older_dials_at_once_too_and_tells_all_of_a_refusal()
 }
 
 #[test]
-fn a_later_stream_replaces_the_one_before_whose_end_changes_nothing() {
+fn new_stream_replaces_old_one() {
     let mut node = Fixture::among(&["z"]);
     node.accept("z", Some(100));
     node.after(0);
@@ -84,7 +84,7 @@ fn a_later_stream_replaces_the_one_before_whose_end_changes_nothing() {
 }
 
 #[test]
-fn streams_that_break_at_once_are_not_dialled_in_a_loop() {
+fn streams_that_break_immediately_are_redialed_with_backoff() {
     let mut node = Fixture::among(&["a"]);
     for _ in 0..2 {
         let dial = node.after(0)[0];
@@ -95,7 +95,7 @@ fn streams_that_break_at_once_are_not_dialled_in_a_loop() {
 }
 
 #[test]
-fn few_are_opened_at_a_time_more_after_a_success_and_fewer_after_a_timeout() {
+fn dial_concurrency_grows_on_success_and_shrinks_on_timeout() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
     let mut node = Fixture::among(&names);
     let first = node.after(0);
@@ -108,7 +108,7 @@ fn few_are_opened_at_a_time_more_after_a_success_and_fewer_after_a_timeout() {
 }
 
 #[test]
-fn a_twin_at_the_address_of_another_node_gets_no_stream_and_no_name() {
+fn duplicate_name_at_another_nodes_address_is_ignored() {
     let mut node = Fixture::among(&["a", "z"]);
     let dial = node.after(0)[0];
     let twin = Record::new(Identity { name: "z".into(), generation: 9, addr: addr("a") });
@@ -117,7 +117,7 @@ fn a_twin_at_the_address_of_another_node_gets_no_stream_and_no_name() {
 }
 
 #[test]
-fn after_a_goodbye_the_stream_is_read_to_its_end_and_not_dialled_again() {
+fn departed_peer_is_read_to_end_and_not_redialed() {
     let mut node = Fixture::among(&["z"]);
     node.accept("z", Some(100));
     node.cx.members.met(Record { left: true, counter: 2, ..Record::named("z") }, node.cx.now);
@@ -128,12 +128,16 @@ fn after_a_goodbye_the_stream_is_read_to_its_end_and_not_dialled_again() {
 }
 
 #[test]
-fn a_stream_that_only_the_peer_has_seen_break_is_opened_anew() {
+fn half_open_stream_is_reopened_on_call_back() {
     let mut node = Fixture::among(&["a"]);
     let dial = node.after(0)[0];
     node.answer(dial, &Record::named("a"), Mode::Duplex);
     for dials in [0, 1] {
         node.connections.call_back(&mut node.cx, &Record::named("a").identity);
-        assert_eq!(node.after(8_000).len(), dials, "the first call may have crossed this node's");
+        assert_eq!(
+            node.after(8_000).len(),
+            dials,
+            "the first call-back request may have crossed this node's dial"
+        );
     }
 }

@@ -42,10 +42,10 @@ impl Server {
                 let service = service_fn(move |request: Request<Incoming>| {
                     let number = seen.lock().len();
                     seen.lock().push(request.headers().clone());
-                    let answer = answer(number);
+                    let response = answer(number);
                     async move {
-                        match answer {
-                            Some(answer) => Ok::<_, Infallible>(answer),
+                        match response {
+                            Some(response) => Ok::<_, Infallible>(response),
                             None => std::future::pending().await,
                         }
                     }

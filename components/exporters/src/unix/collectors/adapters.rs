@@ -47,7 +47,13 @@ pub fn fibrechannel(host: &mut Host, out: &mut Page) -> io::Result<()> {
         labels.extend(
             FIBRE_CHANNEL_LABELS.into_iter().zip(texts.iter().map(|text| text.trim_start_matches("0x"))),
         );
-        add("node_fibrechannel_info", "What an adapter is; the value is 1.", &labels, 1.0, out);
+        add(
+            "node_fibrechannel_info",
+            "Fibre Channel adapter information. The value is always 1.",
+            &labels,
+            1.0,
+            out,
+        );
         show("node_fibrechannel", (&format!("{folder}/statistics"), &FIBRE_CHANNEL), &labels[..1], host, out);
     }
     Ok(())
@@ -102,7 +108,13 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
             ("firmware_version", &firmware),
             ("hca_type", &kind),
         ];
-        add("node_infiniband_info", "What an adapter is; the value is 1.", &labels, 1.0, out);
+        add(
+            "node_infiniband_info",
+            "InfiniBand adapter information. The value is always 1.",
+            &labels,
+            1.0,
+            out,
+        );
         for port in host.sys_names(&format!("{folder}/ports"))?.iter() {
             let folder = format!("{folder}/ports/{port}");
             let labels = [("device", &**device), ("port", port)];

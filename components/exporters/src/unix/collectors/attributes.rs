@@ -23,7 +23,7 @@ pub fn show(
     for (file, name, unit) in attributes {
         match host.sys_number(&format!("{folder}/{file}")) {
             Ok(value) if value != NOT_KEPT => {
-                let help = format_args!("What the kernel says in {file}.");
+                let help = format_args!("Value of the sysfs attribute {file}.");
                 add(format!("{prefix}_{name}"), help, labels, value * unit, out);
             }
             _ => {}

@@ -45,7 +45,7 @@ const LINES: [(&str, &str); 7] = [
     ("Unused", "priority_stats_unused_percent"),
     ("Metadata", "priority_stats_metadata_percent"),
 ];
-const HELP: &str = "What the kernel says below /sys/fs/bcache.";
+const HELP: &str = "Statistic from /sys/fs/bcache.";
 
 pub fn bcache(shows_priorities: bool, host: &mut Host, out: &mut Page) -> io::Result<()> {
     for uuid in host.sys_names("fs/bcache").unwrap_or_default().iter().filter(|name| name.contains('-')) {

@@ -52,7 +52,7 @@ impl Times {
             }
         }
         if self.shows_guests {
-            let help = "Seconds that each CPU spent for guests, which are in its user and nice time too.";
+            let help = "Seconds that each CPU spent running guests. Also included in user and nice time.";
             let family = out.counter("node_cpu_guest_seconds_total", help);
             for (cpu, times) in &self.last {
                 for (mode, seconds) in ["user", "nice"].iter().zip(&times[MODES.len()..]) {
@@ -94,7 +94,7 @@ impl Info {
         let cpus: Vec<BTreeMap<&str, &str>> =
             text.split("\n\n").map(fields).filter(|cpu| cpu.contains_key("processor")).collect();
         let of = |cpu: &BTreeMap<&str, &str>, key: &str| cpu.get(key).copied().unwrap_or_default().to_owned();
-        let family = out.gauge("node_cpu_info", "What kind of CPU it is; the value is 1.");
+        let family = out.gauge("node_cpu_info", "CPU information from /proc/cpuinfo. The value is always 1.");
         for cpu in &cpus {
             let label = |key| of(cpu, key);
             family.add(
@@ -124,7 +124,13 @@ impl Info {
         let Some(first) = cpus.first() else { return };
         let flags = if first.contains_key("flags") { "flags" } else { "Features" }; // ARM uses "Features".
         for (filter, key, label, name, help) in [
-            (&self.flags, flags, "flag", "node_cpu_flag_info", "What the first CPU can do; the value is 1."),
+            (
+                &self.flags,
+                flags,
+                "flag",
+                "node_cpu_flag_info",
+                "Feature flags of the first CPU. The value is always 1.",
+            ),
             (&self.bugs, "bugs", "bug", "node_cpu_bug_info", "Known bugs of the first CPU; the value is 1."),
         ] {
             let Some(filter) = filter else { continue };
@@ -152,7 +158,7 @@ fn isolated(host: &mut Host, out: &mut Page) {
     });
     let isolated: Vec<u32> = ranges.flatten().collect();
     if !isolated.is_empty() {
-        let family = out.gauge("node_cpu_isolated", "Whether a CPU is left alone by the scheduler.");
+        let family = out.gauge("node_cpu_isolated", "Whether the CPU is isolated from the scheduler.");
         isolated.iter().for_each(|cpu| family.add(&[("cpu", &cpu.to_string())], 1.0));
     }
 }
@@ -181,14 +187,16 @@ fn throttles<'a>(cpus: impl Iterator<Item = &'a u32>, host: &mut Host, out: &mut
     }
     if !cores.is_empty() {
         let family =
-            out.counter("node_cpu_core_throttles_total", "How often a core was slowed down by heat.");
+            out.counter("node_cpu_core_throttles_total", "Number of times the core was thermally throttled.");
         for ((package, core), count) in &cores {
             family.add(&[("package", package), ("core", core)], *count);
         }
     }
     if !packages.is_empty() {
-        let family =
-            out.counter("node_cpu_package_throttles_total", "How often a package was slowed down by heat.");
+        let family = out.counter(
+            "node_cpu_package_throttles_total",
+            "Number of times the package was thermally throttled.",
+        );
         packages.iter().for_each(|(package, count)| family.add(&[("package", package)], *count));
     }
 }
@@ -198,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_never_go_back_but_when_a_cpu_comes_anew() {
+    fn cpu_times_are_monotonic_except_after_hotplug() {
         let mut times = Times::new(&Cpu::default()).unwrap();
         let mut read = |stat: &str| {
             times.read(stat).unwrap();

@@ -44,7 +44,7 @@ pub fn softirqs(host: &mut Host, out: &mut Page) -> io::Result<()> {
 /// Converts lines such as `Node 0, zone DMA 1 0 1`, which count the free blocks of 1, 2, 4 … pages.
 pub fn buddyinfo(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("buddyinfo")?;
-    let family = out.gauge("node_buddyinfo_blocks", "Free blocks of memory by the power of their size.");
+    let family = out.gauge("node_buddyinfo_blocks", "Number of free memory blocks by order.");
     for line in text.lines() {
         let [_, node, _, zone, ref counts @ ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             continue;
@@ -61,8 +61,14 @@ pub fn cgroups(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for line in host.proc("cgroups")?.lines().skip(1) {
         let [name, _, groups, is_on] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
         let labels = [("subsys_name", name)];
-        add("node_cgroups_cgroups", "Groups of a controller.", &labels, number(groups)?, out);
-        add("node_cgroups_enabled", "Whether a controller is on.", &labels, number(is_on)?, out);
+        add(
+            "node_cgroups_cgroups",
+            "Number of cgroups that use the controller.",
+            &labels,
+            number(groups)?,
+            out,
+        );
+        add("node_cgroups_enabled", "Whether the controller is enabled.", &labels, number(is_on)?, out);
     }
     Ok(())
 }
@@ -88,7 +94,7 @@ pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
 /// Converts each NUMA node's `meminfo` (`Node 0 Active(anon): 12 kB`) and `numastat` (`numa_hit 12`).
 pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const NODES: &str = "devices/system/node";
-    const HELP: &str = "What the kernel says of the memory of a NUMA node.";
+    const HELP: &str = "Memory statistic of a NUMA node.";
     for folder in host.sys_names(NODES).unwrap_or_default().iter().filter(|name| is_numbered(name, "node")) {
         let labels = [("node", &folder["node".len()..])];
         for line in host.sys(&format!("{NODES}/{folder}/meminfo"))?.lines() {
@@ -110,7 +116,10 @@ pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
 /// Converts values such as `Mitigation: Retpolines` (<https://docs.kernel.org/admin-guide/hw-vuln/>).
 pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "devices/system/cpu/vulnerabilities";
-    let family = out.gauge("node_cpu_vulnerabilities_info", "A known flaw of CPUs; the value is 1.");
+    let family = out.gauge(
+        "node_cpu_vulnerabilities_info",
+        "Known CPU vulnerability and its state. The value is always 1.",
+    );
     for name in host.sys_names(FOLDER).unwrap_or_default().iter() {
         let text = host.sys(&format!("{FOLDER}/{name}"))?;
         let states = ["not affected", "vulnerable", "mitigation", "unknown"];
@@ -130,7 +139,7 @@ pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |name: &str| {
         let text = host.proc(&format!("sys/{}", name.replace('.', "/")));
-        text.map_err(|error| wrong(&format!("the setting {name} can't be read: {error}")))
+        text.map_err(|error| wrong(&format!("failed to read sysctl {name}: {error}")))
     };
     for setting in &asked.include {
         let (setting, keys) =
@@ -138,7 +147,10 @@ pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()>
         let text = read(setting)?;
         let values: Vec<&str> = text.split_whitespace().collect();
         if keys.is_some_and(|keys| keys.split(',').count() != values.len()) {
-            return Err(wrong(&format!("the setting {setting} has {} numbers: name each", values.len())));
+            return Err(wrong(&format!(
+                "sysctl {setting} has {} values; specify a name for each",
+                values.len()
+            )));
         }
         for (at, value) in values.iter().enumerate() {
             let key = keys.and_then(|keys| keys.split(',').nth(at));
@@ -147,10 +159,11 @@ pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()>
             let name = name.replace(|one: char| !one.is_ascii_alphanumeric(), "_");
             let index = [("index", &*at.to_string())];
             let labels = if key.is_none() && values.len() > 1 { &index[..] } else { &[] };
-            out.more(name, "A setting of the kernel.", Kind::Untyped).add(labels, number(value)?);
+            out.more(name, "Value of a kernel parameter.", Kind::Untyped).add(labels, number(value)?);
         }
     }
-    let family = out.gauge("node_sysctl_info", "A setting of the kernel; the value is 1.");
+    let family = out
+        .gauge("node_sysctl_info", "String value of a kernel parameter as a label. The value is always 1.");
     for setting in &asked.include_info {
         for (at, word) in read(setting)?.split_whitespace().enumerate() {
             family.add(&[("name", setting), ("value", word), ("index", &at.to_string())], 1.0);

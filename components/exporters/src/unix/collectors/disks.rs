@@ -13,22 +13,22 @@ use super::super::host::{Host, number, wrong};
 /// bytes, and times are in milliseconds (<https://docs.kernel.org/admin-guide/iostats.html>).
 const COLUMNS: [(&str, f64, &str); 17] = [
     ("reads_completed_total", 1.0, "Reads."),
-    ("reads_merged_total", 1.0, "Reads that were joined with others."),
-    ("read_bytes_total", 512.0, "Bytes that were read."),
-    ("read_time_seconds_total", 1e-3, "Seconds that reads took."),
+    ("reads_merged_total", 1.0, "Total number of merged reads."),
+    ("read_bytes_total", 512.0, "Total bytes read."),
+    ("read_time_seconds_total", 1e-3, "Total time spent reading, in seconds."),
     ("writes_completed_total", 1.0, "Writes."),
-    ("writes_merged_total", 1.0, "Writes that were joined with others."),
-    ("written_bytes_total", 512.0, "Bytes that were written."),
-    ("write_time_seconds_total", 1e-3, "Seconds that writes took."),
-    ("io_now", 1.0, "Reads and writes under way."),
-    ("io_time_seconds_total", 1e-3, "Seconds for which the disk had something to do."),
-    ("io_time_weighted_seconds_total", 1e-3, "Seconds that reads and writes have waited, all together."),
+    ("writes_merged_total", 1.0, "Total number of merged writes."),
+    ("written_bytes_total", 512.0, "Total bytes written."),
+    ("write_time_seconds_total", 1e-3, "Total time spent writing, in seconds."),
+    ("io_now", 1.0, "Number of I/O operations in progress."),
+    ("io_time_seconds_total", 1e-3, "Total time spent on I/O, in seconds."),
+    ("io_time_weighted_seconds_total", 1e-3, "Total weighted I/O time in seconds."),
     ("discards_completed_total", 1.0, "Discards."),
-    ("discards_merged_total", 1.0, "Discards that were joined with others."),
-    ("discarded_sectors_total", 1.0, "Sectors that were discarded."),
-    ("discard_time_seconds_total", 1e-3, "Seconds that discards took."),
+    ("discards_merged_total", 1.0, "Total number of merged discards."),
+    ("discarded_sectors_total", 1.0, "Total number of sectors discarded."),
+    ("discard_time_seconds_total", 1e-3, "Total time spent on discards, in seconds."),
     ("flush_requests_total", 1.0, "Flushes."),
-    ("flush_requests_time_seconds_total", 1e-3, "Seconds that flushes took."),
+    ("flush_requests_time_seconds_total", 1e-3, "Total time spent on flush requests, in seconds."),
 ];
 
 struct Disk<'a> {
@@ -72,7 +72,7 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
         let found = keys.iter().find_map(|key| disk.udev.get(*key).filter(|value| !value.is_empty()));
         found.cloned().unwrap_or_default()
     };
-    let family = out.gauge("node_disk_info", "What a disk is; the value is 1.");
+    let family = out.gauge("node_disk_info", "Disk information. The value is always 1.");
     for disk in disks {
         let rotational = host.sys(&format!("block/{}/queue/rotational", disk.name));
         let labels = [
@@ -102,7 +102,7 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
         ),
         (
             "node_disk_device_mapper_info",
-            "What a disk of the device mapper is; the value is 1.",
+            "Device mapper information. The value is always 1.",
             "DM_NAME",
             &[
                 ("name", "DM_NAME"),
@@ -125,8 +125,16 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     }
     for (key, name, help) in [
         ("ID_ATA_WRITE_CACHE", "node_disk_ata_write_cache", "Whether a disk has a write cache."),
-        ("ID_ATA_WRITE_CACHE_ENABLED", "node_disk_ata_write_cache_enabled", "Whether its write cache is on."),
-        ("ID_ATA_ROTATION_RATE_RPM", "node_disk_ata_rotation_rate_rpm", "Turns per minute; 0 without any."),
+        (
+            "ID_ATA_WRITE_CACHE_ENABLED",
+            "node_disk_ata_write_cache_enabled",
+            "Whether the write cache is enabled.",
+        ),
+        (
+            "ID_ATA_ROTATION_RATE_RPM",
+            "node_disk_ata_rotation_rate_rpm",
+            "Rotation rate in RPM, or 0 for solid-state drives.",
+        ),
     ] {
         let family = out.gauge(name, help);
         for disk in disks.iter().filter(|disk| disk.udev.contains_key("ID_ATA")) {
@@ -161,13 +169,13 @@ struct Array<'a> {
 pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("mdstat")?;
     let arrays = arrays(&text)?;
-    let family = out.gauge("node_md_disks", "Disks of an array that are in use, have failed or wait.");
+    let family = out.gauge("node_md_disks", "Number of active, failed and spare disks in the array.");
     for array in &arrays {
         for (state, count) in [("active", array.active), ("failed", array.failed), ("spare", array.spare)] {
             family.add(&[("device", array.name), ("state", state)], count);
         }
     }
-    let family = out.gauge("node_md_state", "Which state an array is in.");
+    let family = out.gauge("node_md_state", "Whether the array is in this state.");
     for array in &arrays {
         for state in ["active", "inactive", "recovering", "resync", "check"] {
             family
@@ -177,7 +185,7 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for (name, help, value) in [
         (
             "node_md_disks_required",
-            "Disks that an array needs.",
+            "Number of disks that the array requires.",
             (|array| array.required) as fn(&Array<'_>) -> f64,
         ),
         ("node_md_blocks", "Blocks of an array.", |array| array.blocks),
@@ -189,8 +197,8 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let devices = host.sys_names("block").unwrap_or_default();
     let devices: Vec<&String> = devices.iter().filter(|name| name.starts_with("md")).collect();
     for (file, name, help) in [
-        ("raid_disks", "node_md_raid_disks", "Disks that an array is made for."),
-        ("degraded", "node_md_degraded", "Disks that an array lacks."),
+        ("raid_disks", "node_md_raid_disks", "Number of RAID disks configured for the array."),
+        ("degraded", "node_md_degraded", "Number of disks missing from the array."),
     ] {
         let family = out.gauge(name, help);
         for device in &devices {
@@ -228,7 +236,7 @@ fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
         } else if state == "inactive" {
             (0.0, 0.0)
         } else {
-            disks(status).ok_or_else(|| wrong("an array has no number of disks"))?
+            disks(status).ok_or_else(|| wrong("mdstat has no disk count for an array"))?
         };
         let (state, synced) =
             under_way(&after[1..]).map_or((state, blocks), |(state, synced)| (state, synced));
@@ -260,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arrays_are_read_with_what_is_under_way() {
+    fn arrays_are_parsed_with_sync_progress() {
         let text = "Personalities : [raid1] [raid0]\n\
             md0 : active raid1 sdb1[2](S) sda1[0] sdc1[1](F)\n      100 blocks super 1.2 [2/1] [U_]\n      \
             [=>....]  recovery =  8.5% (17/200) finish=17.0min speed=259783K/sec\n\n\

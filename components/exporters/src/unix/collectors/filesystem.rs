@@ -150,19 +150,19 @@ fn show(mounts: &[Mount], states: &[State], out: &mut Page) {
             }
         }
     };
-    all("device_error", "Whether a file system does not say how full it is.", &|_, state| {
+    all("device_error", "Whether reading the file system's statistics failed.", &|_, state| {
         Some(flag(state.is_err()))
     });
-    all("readonly", "Whether a file system can't be written to.", &|mount, _| Some(flag(mount.is_read_only)));
+    all("readonly", "Whether the file system is read-only.", &|mount, _| Some(flag(mount.is_read_only)));
     type Part = fn(&StatFs) -> f64;
     let parts: [(&str, &str, Part); 5] = [
         ("size_bytes", "Size of a file system.", |state| state.f_blocks as f64 * state.f_bsize as f64),
         ("free_bytes", "Free space of a file system.", |state| state.f_bfree as f64 * state.f_bsize as f64),
-        ("avail_bytes", "Free space that others than root may use.", |state| {
+        ("avail_bytes", "Space available to non-root users, in bytes.", |state| {
             state.f_bavail as f64 * state.f_bsize as f64
         }),
-        ("files", "How many files a file system can have.", |state| state.f_files as f64),
-        ("files_free", "How many more files there can be.", |state| state.f_ffree as f64),
+        ("files", "Total number of inodes.", |state| state.f_files as f64),
+        ("files_free", "Number of free inodes.", |state| state.f_ffree as f64),
     ];
     for (name, help, part) in parts {
         all(name, help, &|_, state| state.as_ref().ok().map(part));

@@ -21,7 +21,7 @@ pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
     ];
     let texts = texts.map(|(name, text)| (name, text.to_string_lossy()));
     let labels: Vec<(&str, &str)> = texts.iter().map(|(name, text)| (*name, &**text)).collect();
-    out.gauge("node_uname_info", "What uname says; the value is 1.").add(&labels, 1.0);
+    out.gauge("node_uname_info", "System information from uname. The value is always 1.").add(&labels, 1.0);
     Ok(())
 }
 
@@ -81,14 +81,14 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
     let version: Vec<&str> = of("version_id").splitn(3, '.').take(2).collect();
     if let Ok(version) = version.join(".").parse::<f64>() {
         let labels = ["id", "id_like", "name"].map(|label| (label, of(label)));
-        out.gauge("node_os_version", "Version of the operating system, the first two parts.")
+        out.gauge("node_os_version", "Major and minor version of the operating system.")
             .add(&labels, version);
     }
     if let Some(Ok(end)) =
         Some(of("support_end")).filter(|end| !end.is_empty()).map(str::parse::<jiff::civil::Date>)
     {
         let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| wrong(&error.to_string()))?;
-        let help = "When support of the operating system ends, in seconds since 1970.";
+        let help = "Unix time at which support for the operating system ends.";
         out.gauge("node_os_support_end_timestamp_seconds", help).one(end.timestamp().as_second() as f64);
     }
     Ok(())
@@ -96,10 +96,10 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
 
 pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    out.gauge("node_time_seconds", "The machine's time, in seconds since 1970.").one(now.as_secs_f64());
+    out.gauge("node_time_seconds", "System time in seconds since the Unix epoch.").one(now.as_secs_f64());
     let zoned = jiff::Zoned::now();
     let zone = zoned.strftime("%Z").to_string();
-    out.gauge("node_time_zone_offset_seconds", "How far the machine's time zone is ahead of UTC.")
+    out.gauge("node_time_zone_offset_seconds", "Offset of the system time zone from UTC, in seconds.")
         .add(&[("time_zone", &zone)], f64::from(zoned.offset().seconds()));
     const SOURCES: &str = "devices/system/clocksource";
     let devices = host.sys_names(SOURCES).unwrap_or_default(); // Missing on some machines.
@@ -112,8 +112,8 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
         current.push((device.to_owned(), host.sys(&format!("{SOURCES}/{name}/current_clocksource"))?));
     }
     for (name, help, sources) in [
-        ("node_time_clocksource_available_info", "Clocks that the kernel can use.", available),
-        ("node_time_clocksource_current_info", "The clock that the kernel uses.", current),
+        ("node_time_clocksource_available_info", "Clock sources available to the kernel.", available),
+        ("node_time_clocksource_current_info", "Clock source in use by the kernel.", current),
     ] {
         let family = out.gauge(name, help);
         for (device, source) in &sources {
@@ -127,31 +127,39 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let clock = adjtimex::state()?;
     for (name, help, value) in [
-        ("offset_seconds", "How far the clock is off.", clock.offset),
-        ("frequency_adjustment_ratio", "By how much the clock is made faster or slower.", clock.frequency),
-        ("maxerror_seconds", "How far the clock may be off.", clock.max_error),
-        ("estimated_error_seconds", "How far the clock is probably off.", clock.estimated_error),
-        ("status", "The bits of the clock's state.", clock.status),
-        ("loop_time_constant", "How quickly the clock is corrected.", clock.constant),
+        (
+            "offset_seconds",
+            "Offset between the local clock and the reference clock, in seconds.",
+            clock.offset,
+        ),
+        ("frequency_adjustment_ratio", "Frequency adjustment of the local clock.", clock.frequency),
+        ("maxerror_seconds", "Maximum clock error in seconds.", clock.max_error),
+        ("estimated_error_seconds", "Estimated clock error in seconds.", clock.estimated_error),
+        ("status", "Clock status bits.", clock.status),
+        ("loop_time_constant", "Time constant of the phase-locked loop.", clock.constant),
         ("tick_seconds", "Seconds between ticks.", clock.tick),
         ("pps_frequency_hertz", "Frequency of the pulse per second.", clock.pulse_frequency),
         ("pps_jitter_seconds", "Jitter of the pulse per second.", clock.pulse_jitter),
         ("pps_shift_seconds", "Interval of the pulse per second.", clock.pulse_shift),
         ("pps_stability_hertz", "Stability of the pulse per second.", clock.pulse_stability),
-        ("tai_offset_seconds", "How far international atomic time is ahead.", clock.atomic_offset),
+        ("tai_offset_seconds", "Offset of International Atomic Time (TAI), in seconds.", clock.atomic_offset),
         (
             "sync_status",
-            "Whether the clock follows a reliable one.",
+            "Whether the clock is synchronized to a reliable source.",
             f64::from(u8::from(clock.is_synchronized)),
         ),
     ] {
         out.gauge(format_args!("node_timex_{name}"), help).one(value);
     }
     for (name, help, value) in [
-        ("pps_jitter_total", "Pulses with too much jitter.", clock.pulse_jitters),
-        ("pps_calibration_total", "Calibrations by the pulse per second.", clock.pulse_calibrations),
-        ("pps_error_total", "Calibrations that failed.", clock.pulse_errors),
-        ("pps_stability_exceeded_total", "Pulses that were not stable.", clock.pulse_instabilities),
+        ("pps_jitter_total", "Number of times the PPS jitter limit was exceeded.", clock.pulse_jitters),
+        ("pps_calibration_total", "Number of PPS calibration intervals.", clock.pulse_calibrations),
+        ("pps_error_total", "Number of PPS calibration errors.", clock.pulse_errors),
+        (
+            "pps_stability_exceeded_total",
+            "Number of times the PPS stability limit was exceeded.",
+            clock.pulse_instabilities,
+        ),
     ] {
         out.counter(format_args!("node_timex_{name}"), help).one(value);
     }
@@ -186,7 +194,7 @@ pub fn dmi(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let texts = FILES.map(|(file, label)| (label, host.sys(&format!("class/dmi/id/{file}")).ok()));
     let labels: Vec<(&str, &str)> =
         texts.iter().filter_map(|(label, text)| Some((*label, text.as_deref()?.trim()))).collect();
-    out.gauge("node_dmi_info", "What the firmware says of the machine; the value is 1.").add(&labels, 1.0);
+    out.gauge("node_dmi_info", "DMI information from the firmware. The value is always 1.").add(&labels, 1.0);
     Ok(())
 }
 
@@ -203,20 +211,12 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     }
     for (file, name, help) in [
         ("cpuinfo_cur_freq", "node_cpu_frequency_hertz", "Frequency of a CPU."),
-        ("cpuinfo_avg_freq", "node_cpu_frequency_avg_hertz", "Frequency of a CPU on average."),
+        ("cpuinfo_avg_freq", "node_cpu_frequency_avg_hertz", "Average frequency of the CPU."),
         ("cpuinfo_min_freq", "node_cpu_frequency_min_hertz", "Lowest frequency of a CPU."),
         ("cpuinfo_max_freq", "node_cpu_frequency_max_hertz", "Highest frequency of a CPU."),
-        ("scaling_cur_freq", "node_cpu_scaling_frequency_hertz", "Frequency that a CPU is set to."),
-        (
-            "scaling_min_freq",
-            "node_cpu_scaling_frequency_min_hertz",
-            "Lowest frequency that a CPU may be set to.",
-        ),
-        (
-            "scaling_max_freq",
-            "node_cpu_scaling_frequency_max_hertz",
-            "Highest frequency that a CPU may be set to.",
-        ),
+        ("scaling_cur_freq", "node_cpu_scaling_frequency_hertz", "Current scaled frequency of the CPU."),
+        ("scaling_min_freq", "node_cpu_scaling_frequency_min_hertz", "Minimum scaled frequency of the CPU."),
+        ("scaling_max_freq", "node_cpu_scaling_frequency_max_hertz", "Maximum scaled frequency of the CPU."),
     ] {
         let family = out.more(name, help, Kind::Gauge);
         for cpu in &cpus {
@@ -225,7 +225,7 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
             }
         }
     }
-    let family = out.gauge("node_cpu_scaling_governor", "Which governor sets the frequency of a CPU.");
+    let family = out.gauge("node_cpu_scaling_governor", "Whether the CPU uses this frequency governor.");
     for cpu in &cpus {
         let folder = format!("{CPUS}/cpu{cpu}/cpufreq");
         let Ok(current) = host.sys(&format!("{folder}/scaling_governor")) else { continue };
@@ -255,7 +255,7 @@ pub fn rapl(host: &mut Host, out: &mut Page) -> io::Result<()> {
         let joules = number(&host.sys(&format!("{ZONES}/{zone}/energy_uj"))?)? / 1e6;
         let path = host.sys.join(ZONES).join(zone);
         let family = format!("node_rapl_{}_joules_total", name.replace('-', "_"));
-        let help = format_args!("Energy that the zone {name} has used.");
+        let help = format_args!("Energy used by the {name} zone, in joules.");
         out.more(family, help, Kind::Counter)
             .add(&[("index", &index), ("path", &path.to_string_lossy())], joules);
     }

@@ -11,16 +11,16 @@ use super::super::host::{Host, number, wrong};
 const LABELS: [&str; 6] =
     ["local_address", "local_port", "remote_address", "remote_port", "proto", "local_mark"];
 const SUMS: [(&str, &str); 5] = [
-    ("node_ipvs_connections_total", "Connections that were balanced."),
-    ("node_ipvs_incoming_packets_total", "Packets that came."),
-    ("node_ipvs_outgoing_packets_total", "Packets that went."),
-    ("node_ipvs_incoming_bytes_total", "Bytes that came."),
-    ("node_ipvs_outgoing_bytes_total", "Bytes that went."),
+    ("node_ipvs_connections_total", "Total number of connections."),
+    ("node_ipvs_incoming_packets_total", "Total number of incoming packets."),
+    ("node_ipvs_outgoing_packets_total", "Total number of outgoing packets."),
+    ("node_ipvs_incoming_bytes_total", "Total incoming bytes."),
+    ("node_ipvs_outgoing_bytes_total", "Total outgoing bytes."),
 ];
 const OF_BACKENDS: [(&str, &str); 3] = [
     ("node_ipvs_backend_weight", "Weight of a backend."),
-    ("node_ipvs_backend_connections_active", "Connections to a backend that are established."),
-    ("node_ipvs_backend_connections_inactive", "Other connections to a backend."),
+    ("node_ipvs_backend_connections_active", "Number of active connections to the backend."),
+    ("node_ipvs_backend_connections_inactive", "Number of inactive connections to the backend."),
 ];
 
 pub struct Ipvs {
@@ -32,7 +32,7 @@ impl Ipvs {
     pub fn new(labels: &[String]) -> Result<Self, String> {
         if let Some(unknown) = labels.iter().find(|label| !LABELS.contains(&label.as_str())) {
             return Err(format!(
-                "ipvs > backend_labels: there is no {unknown:?}, only {}",
+                "ipvs > backend_labels: unknown label {unknown:?}; expected one of {}",
                 LABELS.join(", ")
             ));
         }
@@ -47,8 +47,9 @@ impl Ipvs {
         {
             out.counter(name, help).one(number(&format!("0x{sum}"))?);
         }
-        let backends =
-            self.backends(&host.proc("net/ip_vs")?).ok_or_else(|| wrong("ip_vs has a strange line"))?;
+        let backends = self
+            .backends(&host.proc("net/ip_vs")?)
+            .ok_or_else(|| wrong("malformed line in /proc/net/ip_vs"))?;
         for (at, (name, help)) in OF_BACKENDS.into_iter().enumerate() {
             let family = out.gauge(name, help);
             for (texts, values) in &backends {

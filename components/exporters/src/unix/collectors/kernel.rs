@@ -12,7 +12,7 @@ use super::super::host::{Host, names, number, wrong};
 pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_whole("loadavg")?;
     for (minutes, load) in ["1", "5", "15"].iter().zip(text.split(' ')) {
-        out.gauge(format_args!("node_load{minutes}"), format_args!("Load, on average of {minutes} min."))
+        out.gauge(format_args!("node_load{minutes}"), format_args!("{minutes}m load average."))
             .one(number(load)?);
     }
     Ok(())
@@ -22,17 +22,17 @@ pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn filefd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_whole("sys/fs/file-nr")?;
     let [open, _, most] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
-        return Err(wrong("file-nr has no three numbers"));
+        return Err(wrong("expected three numbers in file-nr"));
     };
     out.gauge("node_filefd_allocated", "Open files.").one(number(open)?);
-    out.gauge("node_filefd_maximum", "How many files may be open.").one(number(most)?);
+    out.gauge("node_filefd_maximum", "Maximum number of open files.").one(number(most)?);
     Ok(())
 }
 
 pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |file: &str| number(&host.proc_whole(&["sys/kernel/random/", file].concat())?);
-    out.gauge("node_entropy_available_bits", "Bits of entropy that are there.").one(read("entropy_avail")?);
-    out.gauge("node_entropy_pool_size_bits", "Bits of entropy that there can be.").one(read("poolsize")?);
+    out.gauge("node_entropy_available_bits", "Bits of available entropy.").one(read("entropy_avail")?);
+    out.gauge("node_entropy_pool_size_bits", "Size of the entropy pool in bits.").one(read("poolsize")?);
     Ok(())
 }
 
@@ -47,14 +47,14 @@ pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for (key, name, help) in [
         ("intr", "node_intr_total", "Interrupts."),
         ("ctxt", "node_context_switches_total", "Context switches."),
-        ("processes", "node_forks_total", "Processes that were made."),
+        ("processes", "node_forks_total", "Total number of forks."),
     ] {
         out.counter(name, help).one(first(key)?);
     }
     for (key, name, help) in [
-        ("btime", "node_boot_time_seconds", "When the machine was started, in seconds since 1970."),
-        ("procs_running", "node_procs_running", "Processes that can run."),
-        ("procs_blocked", "node_procs_blocked", "Processes that wait for a disk."),
+        ("btime", "node_boot_time_seconds", "Boot time in seconds since the Unix epoch."),
+        ("procs_running", "node_procs_running", "Number of runnable processes."),
+        ("procs_blocked", "node_procs_blocked", "Number of processes blocked on I/O."),
     ] {
         out.gauge(name, help).one(first(key)?);
     }
@@ -106,13 +106,13 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("node_processes_threads", "Threads.", threads),
         (
             "node_processes_max_threads",
-            "How many threads there may be.",
+            "Maximum number of threads.",
             number(&host.proc_whole("sys/kernel/threads-max")?)?,
         ),
         ("node_processes_pids", "Processes.", pids),
         (
             "node_processes_max_processes",
-            "How many processes there may be.",
+            "Maximum number of processes.",
             number(&host.proc_whole("sys/kernel/pid_max")?)?,
         ),
     ] {
@@ -150,7 +150,7 @@ fn state_of(stat: &Path) -> Option<(char, f64)> {
 
 pub fn selinux(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let enforce = host.sys("fs/selinux/enforce").and_then(|text| number(&text)).ok();
-    out.gauge("node_selinux_enabled", "Whether SELinux is there.")
+    out.gauge("node_selinux_enabled", "Whether SELinux is enabled.")
         .one(f64::from(u8::from(enforce.is_some())));
     if let Some(enforce) = enforce {
         let config = std::fs::read_to_string(host.root.join("etc/selinux/config")).unwrap_or_default();
@@ -160,9 +160,13 @@ pub fn selinux(host: &mut Host, out: &mut Page) -> io::Result<()> {
             Some("permissive") => 0.0,
             _ => -1.0,
         };
-        out.gauge("node_selinux_config_mode", "What is configured: 1 enforces, 0 only tells, -1 is off.")
-            .one(mode);
-        out.gauge("node_selinux_current_mode", "What holds now: 1 enforces, 0 only tells.").one(enforce);
+        out.gauge(
+            "node_selinux_config_mode",
+            "Configured SELinux mode: 1 enforcing, 0 permissive, -1 disabled.",
+        )
+        .one(mode);
+        out.gauge("node_selinux_current_mode", "Current SELinux mode: 1 enforcing, 0 permissive.")
+            .one(enforce);
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ pub fn meminfo(lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result
     };
     for (name, value) in lines.read(&host.proc_whole("meminfo")?, &mut metric) {
         let (value, unit) = value.strip_suffix(" kB").map_or((value, 1.0), |value| (value, 1024.0));
-        out.gauge(name, "A line of /proc/meminfo.").one(number(value)? * unit);
+        out.gauge(name, "Field of /proc/meminfo.").one(number(value)? * unit);
     }
     Ok(())
 }
@@ -25,7 +25,7 @@ pub fn meminfo(lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result
 pub fn vmstat(fields: &mut Filter, lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut metric = |name: &str, _: &str| fields.shows(name).then(|| format!("node_vmstat_{name}"));
     for (name, value) in lines.read(&host.proc_table("vmstat")?, &mut metric) {
-        out.family(name, "A line of /proc/vmstat.", Kind::Untyped).one(number(value)?);
+        out.family(name, "Field of /proc/vmstat.", Kind::Untyped).one(number(value)?);
     }
     Ok(())
 }

@@ -195,7 +195,7 @@ fn at(device: &str, file: &str) -> String {
 }
 
 fn show(devices: &[Device], hides_invalid_speed: bool, out: &mut Page) {
-    const HELP: &str = "A file below /sys/class/net.";
+    const HELP: &str = "Attribute from /sys/class/net.";
     let show = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
         for device in devices {
             if let Some(value) = value(device) {
@@ -218,10 +218,10 @@ fn show(devices: &[Device], hides_invalid_speed: bool, out: &mut Page) {
                 .map(|speed| speed * 1e6 / 8.0)
         },
     );
-    show(out.gauge("node_network_up", "Whether a network device works."), &|device| {
+    show(out.gauge("node_network_up", "Whether the network device is up."), &|device| {
         Some(f64::from(u8::from(device.texts[2] == "up")))
     });
-    let family = out.gauge("node_network_info", "What a network device is; the value is 1.");
+    let family = out.gauge("node_network_info", "Network device information. The value is always 1.");
     for device in devices {
         let admin = device
             .unreported

@@ -67,7 +67,8 @@ impl Netstat {
         while let (Some(names), Some(values)) = (lines.next(), lines.next()) {
             if self.lines.get(place).is_none_or(|(known, _)| known != names) {
                 self.lines.truncate(place);
-                let shown = self.choose(names).ok_or_else(|| wrong("a line has no protocol"))?;
+                let shown =
+                    self.choose(names).ok_or_else(|| wrong("a netstat header line has no protocol name"))?;
                 self.lines.push((names.to_owned(), shown));
             }
             let (mut values, mut passed) = (values.split_ascii_whitespace().skip(1), 0);
@@ -100,7 +101,7 @@ impl Netstat {
 }
 
 pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const HELP: &str = "A figure of /proc/net/sockstat.";
+    const HELP: &str = "Field of /proc/net/sockstat.";
     let page = rustix::param::page_size() as f64;
     for file in ["net/sockstat", "net/sockstat6"] {
         for line in host.shared(file).unwrap_or_default().lines() {
@@ -131,11 +132,21 @@ pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for (at, name, kind, help) in [
         (0, "processed_total", Kind::Counter, "Packets that a CPU has handled."),
         (1, "dropped_total", Kind::Counter, "Packets that a CPU has dropped."),
-        (2, "times_squeezed_total", Kind::Counter, "How often a CPU had more packets than time."),
-        (8, "cpu_collision_total", Kind::Counter, "How often a CPU found a device locked."),
-        (9, "received_rps_total", Kind::Counter, "How often a CPU was woken up to take packets of another."),
-        (10, "flow_limit_count_total", Kind::Counter, "How often a flow was limited."),
-        (11, "backlog_len", Kind::Gauge, "Packets that wait for a CPU."),
+        (
+            2,
+            "times_squeezed_total",
+            Kind::Counter,
+            "Number of times packet processing ran out of budget or time.",
+        ),
+        (8, "cpu_collision_total", Kind::Counter, "Number of collisions while acquiring a device lock."),
+        (
+            9,
+            "received_rps_total",
+            Kind::Counter,
+            "Number of times the CPU was woken up to process packets via RPS.",
+        ),
+        (10, "flow_limit_count_total", Kind::Counter, "Number of times the flow limit was reached."),
+        (11, "backlog_len", Kind::Gauge, "Length of the CPU's packet backlog."),
     ] {
         let family = out.family(format_args!("node_softnet_{name}"), help, kind);
         for (cpu, words) in &cpus {
@@ -162,22 +173,22 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
 pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |file: &str| number(&host.proc_whole(&["sys/net/netfilter/", file].concat())?);
     let (entries, limit) = (read("nf_conntrack_count")?, read("nf_conntrack_max")?);
-    out.gauge("node_nf_conntrack_entries", "Connections that are followed.").one(entries);
-    out.gauge("node_nf_conntrack_entries_limit", "How many connections can be followed.").one(limit);
+    out.gauge("node_nf_conntrack_entries", "Number of tracked connections.").one(entries);
+    out.gauge("node_nf_conntrack_entries_limit", "Maximum number of tracked connections.").one(limit);
     // Many kernels are built without this file.
     let Ok(text) = host.proc_table("net/stat/nf_conntrack") else { return Ok(()) };
     let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     let names = lines.next().unwrap_or_default();
     let cpus: Vec<Vec<&str>> = lines.collect();
     for (name, help) in [
-        ("found", "Entries that were found."),
-        ("invalid", "Packets that can't be followed."),
-        ("ignore", "Packets of connections that are known."),
+        ("found", "Number of successful entry lookups."),
+        ("invalid", "Number of packets that could not be tracked."),
+        ("ignore", "Number of packets that were already tracked."),
         ("insert", "Entries that were added."),
         ("insert_failed", "Entries that could not be added."),
-        ("drop", "Packets that were dropped, as no entry could be made."),
-        ("early_drop", "Entries that made room for others."),
-        ("search_restart", "Searches that had to begin anew."),
+        ("drop", "Number of packets dropped because no entry could be created."),
+        ("early_drop", "Number of entries dropped to free space for new ones."),
+        ("search_restart", "Number of lookups that had to be restarted."),
     ] {
         let at = names.iter().position(|known| *known == name);
         let counts = cpus.iter().filter_map(|cpu| u64::from_str_radix(cpu.get(at?)?, 16).ok());
@@ -206,7 +217,7 @@ pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
         queues.extend([("tx", ip, sent), ("rx", ip, received)]);
         found = Ok(());
     }
-    let family = out.gauge("node_udp_queues", "Bytes that wait in UDP sockets.");
+    let family = out.gauge("node_udp_queues", "Bytes queued in UDP sockets.");
     for (queue, ip, bytes) in queues {
         family.add(&[("queue", queue), ("ip", ip)], bytes as f64);
     }
@@ -231,9 +242,9 @@ pub fn bonding(host: &mut Host, out: &mut Page) -> io::Result<()> {
         }
         counts.push((master, all, active));
     }
-    let family = out.gauge("node_bonding_slaves", "Devices that a bonding device has.");
+    let family = out.gauge("node_bonding_slaves", "Number of devices in the bond.");
     counts.iter().for_each(|(master, all, _)| family.add(&[("master", master)], *all));
-    let family = out.gauge("node_bonding_active", "Devices of a bonding device that work.");
+    let family = out.gauge("node_bonding_active", "Number of active devices in the bond.");
     counts.iter().for_each(|(master, _, active)| family.add(&[("master", master)], *active));
     Ok(())
 }

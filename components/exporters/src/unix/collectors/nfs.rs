@@ -74,7 +74,7 @@ fn show(
     host: &mut Host,
     out: &mut Page,
 ) -> io::Result<()> {
-    const HELP: &str = "A figure below /proc/net/rpc.";
+    const HELP: &str = "Statistic from /proc/net/rpc.";
     let text = host.proc(&format!("net/rpc/{file}"))?;
     let numbers = |key: &str| {
         let line = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));

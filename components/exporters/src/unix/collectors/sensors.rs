@@ -29,9 +29,9 @@ pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
         out.gauge("node_thermal_zone_temp", "Temperature of a zone in Celsius."),
         1e-3,
     );
-    let family = out.gauge("node_cooling_device_cur_state", "How much a device cools now.");
+    let family = out.gauge("node_cooling_device_cur_state", "Current state of the cooling device.");
     of("cooling_device", "cur_state", "name", family, 1.0);
-    let family = out.gauge("node_cooling_device_max_state", "How much a device can cool.");
+    let family = out.gauge("node_cooling_device_max_state", "Maximum state of the cooling device.");
     of("cooling_device", "max_state", "name", family, 1.0);
     Ok(())
 }
@@ -104,7 +104,7 @@ const KINDS: [(&str, f64, &str); 13] = [
 
 fn sensors(name: &str, chip: &Chip, out: &mut Page) {
     if !chip.own.is_empty() {
-        out.more("node_hwmon_chip_names", "What a chip is called; the value is 1.", Kind::Gauge)
+        out.more("node_hwmon_chip_names", "Human-readable chip name. The value is always 1.", Kind::Gauge)
             .add(&[("chip", name), ("chip_name", &chip.own)], 1.0);
     }
     // Some drivers keep their files in the `device` subdirectory.
@@ -131,8 +131,12 @@ fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     let sensor = format!("{kind}{}", if index.is_empty() { "0" } else { index });
     let Some(text) = read(file) else { return };
     if element == "label" {
-        out.more("node_hwmon_sensor_label", "What a sensor is called; the value is 1.", Kind::Gauge)
-            .add(&[("chip", chip), ("sensor", &sensor), ("label", &text)], 1.0);
+        out.more(
+            "node_hwmon_sensor_label",
+            "Human-readable sensor label. The value is always 1.",
+            Kind::Gauge,
+        )
+        .add(&[("chip", chip), ("sensor", &sensor), ("label", &text)], 1.0);
         return;
     }
     let Ok(value) = number(&text) else { return };
@@ -147,7 +151,7 @@ fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     let has_plain = folder.join(format!("{kind}{index}")).exists();
     let (name, value) = named(kind, element, has_plain, suffix, value, *unit);
     let family = if name.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
-    out.more(name, "What a sensor measures.", family).add(&[("chip", chip), ("sensor", &sensor)], value);
+    out.more(name, "Hardware sensor reading.", family).add(&[("chip", chip), ("sensor", &sensor)], value);
 }
 
 /// Returns the metric name of a sensor's element, and its value in base units.
@@ -255,7 +259,7 @@ pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> 
             }
         }
     }
-    let family = out.gauge("node_power_supply_info", "What a power supply is; the value is 1.");
+    let family = out.gauge("node_power_supply_info", "Power supply information. The value is always 1.");
     for supply in &supplies {
         let texts = SUPPLY_LABELS
             .map(|file| (file, host.sys(&format!("{FOLDER}/{supply}/{file}")).unwrap_or_default()));
@@ -267,7 +271,7 @@ pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> 
 
 pub fn nvme(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "class/nvme";
-    let family = out.gauge("node_nvme_info", "What an NVMe disk is; the value is 1.");
+    let family = out.gauge("node_nvme_info", "NVMe device information. The value is always 1.");
     for device in host.sys_names(FOLDER)?.iter() {
         let mut read = |file| host.sys(&format!("{FOLDER}/{device}/{file}")).unwrap_or_default();
         let texts = [
@@ -302,7 +306,7 @@ pub fn edac(host: &mut Host, out: &mut Page) -> io::Result<()> {
         }
     }
     for (at, word) in ["correctable", "uncorrectable"].iter().enumerate() {
-        let help = format_args!("Errors of the memory that were {word}.");
+        let help = format_args!("Total number of {word} memory errors.");
         let family = out.counter(format_args!("node_edac_{word}_errors_total"), help);
         controllers
             .iter()
@@ -320,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sensors_are_named_as_dashboards_know_them() {
+    fn sensor_metric_names_match_node_exporter() {
         let folder = tempfile::tempdir().unwrap();
         for (file, text) in [
             ("name", "coretemp"),

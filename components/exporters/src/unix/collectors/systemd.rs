@@ -23,16 +23,40 @@ const STATES: [&str; 5] = ["active", "activating", "deactivating", "inactive", "
 type Property = (&'static str, &'static str, &'static str, f64, &'static str);
 
 const USUAL: [Property; 4] = [
-    ("Socket", "NAccepted", "socket_accepted_connections_total", 1.0, "Connections that a socket took."),
-    ("Socket", "NConnections", "socket_current_connections", 1.0, "Connections that a socket has."),
-    ("Socket", "NRefused", "socket_refused_connections_total", 1.0, "Connections that a socket refused."),
-    ("Timer", "LastTriggerUSec", "timer_last_trigger_seconds", 1e6, "When a timer last went off."),
+    (
+        "Socket",
+        "NAccepted",
+        "socket_accepted_connections_total",
+        1.0,
+        "Total number of connections accepted by the socket.",
+    ),
+    (
+        "Socket",
+        "NConnections",
+        "socket_current_connections",
+        1.0,
+        "Current number of connections of the socket.",
+    ),
+    (
+        "Socket",
+        "NRefused",
+        "socket_refused_connections_total",
+        1.0,
+        "Total number of connections refused by the socket.",
+    ),
+    (
+        "Timer",
+        "LastTriggerUSec",
+        "timer_last_trigger_seconds",
+        1e6,
+        "Unix time at which the timer last triggered.",
+    ),
 ];
 const RESTARTS: [Property; 1] =
-    [("Service", "NRestarts", "service_restart_total", 1.0, "How often a service was started again.")];
+    [("Service", "NRestarts", "service_restart_total", 1.0, "Total number of service restarts.")];
 const TASKS: [Property; 2] = [
-    ("Service", "TasksCurrent", "unit_tasks_current", 1.0, "Threads of a service."),
-    ("Service", "TasksMax", "unit_tasks_max", 1.0, "How many threads a service may have."),
+    ("Service", "TasksCurrent", "unit_tasks_current", 1.0, "Current number of tasks of the service."),
+    ("Service", "TasksMax", "unit_tasks_max", 1.0, "Maximum number of tasks of the service."),
 ];
 
 pub struct Systemd {
@@ -74,8 +98,9 @@ impl Systemd {
         });
         connection.and_then(|mut connection| self.ask(&mut connection, out)).map_err(|error| {
             let is_missing = error.kind() == io::ErrorKind::NotFound;
-            let remedy = if is_missing { "; in a container, mount the machine's socket there" } else { "" };
-            wrong(&format!("systemd can't be asked at {address}: {error}{remedy}"))
+            let remedy =
+                if is_missing { "; in a container, mount the host's socket at that path" } else { "" };
+            wrong(&format!("failed to query systemd at {address}: {error}{remedy}"))
         })
     }
 
@@ -83,7 +108,7 @@ impl Systemd {
         let manager = Object { owner: SYSTEMD, path: MANAGER };
         let answer = systemd.call(&manager, &format!("{SYSTEMD}.Manager"), "ListUnits", &[])?;
         let units = answer.map_err(|refusal| wrong(&refusal))?.structures(Unit::read);
-        let units = units.ok_or_else(|| wrong("the list of units is cut off"))?;
+        let units = units.ok_or_else(|| wrong("the unit list is truncated"))?;
         let mut counts: BTreeMap<&str, f64> = STATES.into_iter().map(|state| (state, 0.0)).collect();
         units.iter().for_each(|unit| *counts.entry(&unit.state).or_default() += 1.0);
         let family = out.gauge("node_systemd_units", "Units in each state.");
@@ -103,7 +128,7 @@ impl Systemd {
             Some(kind) => text(systemd, &unit.path, kind, "Type")?.unwrap_or_default(),
             None => String::new(),
         };
-        let family = out.more("node_systemd_unit_state", "Which state a unit is in.", Kind::Gauge);
+        let family = out.more("node_systemd_unit_state", "Whether the unit is in this state.", Kind::Gauge);
         for state in STATES {
             family.add(&[name, ("state", state), ("type", &kind)], f64::from(u8::from(unit.state == state)));
         }
@@ -120,7 +145,7 @@ impl Systemd {
                 "active" => number(systemd, &unit.path, "Unit", "ActiveEnterTimestamp")?,
                 _ => Some(0.0),
             };
-            let help = "When a unit became active, in seconds since 1970; 0 if it is not.";
+            let help = "Unix time at which the unit became active, or 0 if it is not active.";
             let family = out.more("node_systemd_unit_start_time_seconds", help, Kind::Gauge);
             start.into_iter().for_each(|start| family.add(&[name], start / 1e6));
         }
@@ -146,13 +171,16 @@ fn of_manager(systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
     let version = read("Version")?.unwrap_or_default();
     let digits = version.split(|one: char| !one.is_ascii_digit() && one != '.').find(|part| part.len() >= 3);
     let digits: Vec<&str> = digits.unwrap_or_default().split('.').take(2).collect();
-    out.gauge("node_systemd_version", "Version of systemd, the first two parts.")
+    out.gauge("node_systemd_version", "Major and minor version of systemd.")
         .add(&[("version", &version)], digits.join(".").parse().unwrap_or_default());
     let virtualization = read("Virtualization")?;
     let kind =
         virtualization.as_deref().map_or("unknown", |kind| if kind.is_empty() { "none" } else { kind });
-    out.gauge("node_systemd_virtualization_info", "In what the machine runs; the value is 1.")
-        .add(&[("virtualization_type", kind)], 1.0);
+    out.gauge(
+        "node_systemd_virtualization_info",
+        "Detected virtualization technology. The value is always 1.",
+    )
+    .add(&[("virtualization_type", kind)], 1.0);
     if let Some(state) = read("SystemState")? {
         out.gauge("node_systemd_system_running", "Whether the system has started, and no unit has failed.")
             .one(f64::from(u8::from(state == "running")));

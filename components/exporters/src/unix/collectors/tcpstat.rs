@@ -43,7 +43,8 @@ pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut sockets = Sockets::default();
     sockets.count(AddressFamily::INET)?;
     let _ = sockets.count(AddressFamily::INET6); // The kernel may lack IPv6.
-    let family = out.gauge("node_tcp_connection_states", "TCP sockets in each state, and bytes that wait.");
+    let family =
+        out.gauge("node_tcp_connection_states", "Number of TCP sockets in each state, and queued bytes.");
     for (state, count) in STATES.into_iter().zip(sockets.states).filter(|(_, count)| *count > 0.0) {
         family.add(&[("state", state)], count);
     }

@@ -22,7 +22,7 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let files = if folder.is_empty() { Ok(Vec::new()) } else { names(Path::new(folder)) };
     if let Err(error) = &files {
         has_failed = true;
-        tracing::warn!(folder, "metrics in files can't be read: {error}");
+        tracing::warn!(folder, %error, "failed to read the textfile directory");
     }
     for name in files.unwrap_or_default().iter().filter(|name| name.ends_with(".prom")) {
         let path = Path::new(folder).join(name);
@@ -33,14 +33,14 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
             }
             Err(error) => {
                 has_failed = true;
-                tracing::warn!(file = %path.display(), "metrics in a file can't be read: {error}");
+                tracing::warn!(file = %path.display(), %error, "failed to read a textfile");
             }
         }
     }
     out.append(&text(&joined));
     if !times.is_empty() {
         let family =
-            out.gauge("node_textfile_mtime_seconds", "When a file was written, in seconds since 1970.");
+            out.gauge("node_textfile_mtime_seconds", "Unix time at which the file was last modified.");
         times.iter().for_each(|(file, time)| family.add(&[("file", file)], *time));
     }
     let help = "Whether a file could not be read.";
@@ -52,15 +52,15 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     let metadata = fs::metadata(path).map_err(|error| error.to_string())?;
     // Opening a FIFO would block until it has a writer.
     if !metadata.is_file() {
-        return Err("it is no regular file".to_owned());
+        return Err("not a regular file".to_owned());
     }
     if metadata.len() > MAX_BYTES {
-        return Err(format!("it has more than {MAX_BYTES} bytes"));
+        return Err(format!("the file is larger than {MAX_BYTES} bytes"));
     }
     let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
     let families = parse(&text)?;
     if families.iter().flat_map(|family| &family.metrics).any(|metric| metric.timestamp.is_some()) {
-        return Err("timestamps are not supported here".to_owned());
+        return Err("timestamps are not supported".to_owned());
     }
     let written = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     Ok((families, written.unwrap_or_default().as_secs() as f64))
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_joined_and_a_wrong_one_is_told() {
+    fn files_are_merged_and_invalid_ones_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         for (name, text) in [
             ("a.prom", "# HELP backup_ok One.\n# TYPE backup_ok gauge\nbackup_ok{db=\"a\"} 1\n"),

@@ -96,7 +96,7 @@ fn block_groups(
         };
         let labels = [labels[0], labels[1], ("mode", mode)];
         show("node_btrfs", (&format!("{folder}/{mode}"), &ROOM), &labels, host, out);
-        add("node_btrfs_allocation_ratio", "Bytes on disks for a byte.", &labels, ratio, out);
+        add("node_btrfs_allocation_ratio", "Ratio of raw disk space to usable space.", &labels, ratio, out);
     }
 }
 
@@ -117,7 +117,7 @@ const ZFS_PARTS: [(&str, &str); 11] = [
 ];
 const POOL_STATES: [&str; 7] =
     ["online", "degraded", "faulted", "offline", "removed", "unavail", "suspended"];
-const ZFS_HELP: &str = "A figure below /proc/spl/kstat/zfs.";
+const ZFS_HELP: &str = "Statistic from /proc/spl/kstat/zfs.";
 
 pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for entry in names(&host.proc.join(ZFS))? {
@@ -144,7 +144,7 @@ pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
 fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()> {
     match file {
         "state" => {
-            let family = out.more("node_zfs_zpool_state", "Which state a pool is in.", Kind::Gauge);
+            let family = out.more("node_zfs_zpool_state", "Whether the pool is in this state.", Kind::Gauge);
             for state in POOL_STATES {
                 let is_so = text.trim().eq_ignore_ascii_case(state);
                 family.add(&[("zpool", pool), ("state", state)], f64::from(u8::from(is_so)));

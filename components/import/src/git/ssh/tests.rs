@@ -11,7 +11,7 @@ use super::*;
 use crate::git::fetch::Repository;
 
 #[test]
-fn addresses_are_read_as_git_reads_them() {
+fn addresses_are_parsed_like_git() {
     for (text, wanted) in [
         ("git@github.com:a/b.git", ("git", "github.com", 22, "a/b.git")),
         ("host:/srv/it's", ("", "host", 22, "/srv/it's")),
@@ -25,7 +25,7 @@ fn addresses_are_read_as_git_reads_them() {
 }
 
 #[test]
-fn what_could_be_an_option_is_no_address() {
+fn option_like_and_malformed_addresses_are_rejected() {
     for text in [
         "me:password@host/a.git",
         "-v:a",
@@ -63,7 +63,7 @@ const NOBODY: u32 = 65534;
 impl Server {
     async fn start() -> Self {
         let debian = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
-        let debian = debian.expect("run the tests with `cargo xtask test`, which brings OpenSSH");
+        let debian = debian.expect("run the tests with `cargo xtask test`, which installs OpenSSH");
         let folder = tempfile::tempdir().unwrap();
         let own = folder.path().metadata().unwrap();
         let (user, group) = if own.uid() == 0 { (NOBODY, NOBODY) } else { (own.uid(), own.gid()) };
@@ -136,7 +136,7 @@ impl Server {
             environment: Environment::of([("SSH_KNOWN_HOSTS", &*known), ("PATH", &*path(&self.debian))]),
         });
         let found = repository.find("main").await;
-        assert!(!self.file("ssh").exists(), "the key does not stay");
+        assert!(!self.file("ssh").exists(), "the key must be removed after use");
         let (found, into) = (found?, tempfile::tempdir().unwrap());
         let into = into.path().join("commit");
         crate::git::tree::check_out(&repository.fetch(&found).await?, &found.commit, &into, None)?;
@@ -149,21 +149,21 @@ fn path(debian: &Path) -> String {
 }
 
 #[tokio::test]
-async fn only_a_host_whose_key_is_known_is_asked() {
+async fn host_key_must_be_known_and_unchanged() {
     let server = Server::start().await;
     let read = || server.read(REPOSITORY, server.key("plain", ""));
     let unknown = read().await.unwrap_err();
-    assert!(unknown.starts_with("the host key of 127.0.0.1 is not known"), "{unknown}");
+    assert!(unknown.starts_with("the host key of 127.0.0.1 is unknown"), "{unknown}");
     assert!(!server.file("known hosts").exists());
     fs::write(server.file("known hosts"), format!("{}\n", unknown.rsplit(": ").next().unwrap())).unwrap();
     assert_eq!(read().await.unwrap(), "one\n");
     server.trust("other.pub");
     let changed = read().await.unwrap_err();
-    assert!(changed.contains("shows another host key"), "{changed}");
+    assert!(changed.contains("does not match the one in"), "{changed}");
 }
 
 #[tokio::test]
-async fn keys_come_as_text_or_file_and_may_be_locked() {
+async fn inline_file_and_encrypted_keys_are_supported() {
     let server = Server::start().await;
     server.trust("host.pub");
     assert_eq!(server.read(REPOSITORY, server.key("locked", "open sesame")).await.unwrap(), "one\n");

@@ -55,7 +55,7 @@ pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBod
     let Some(route) = Route::of(request.uri().path()) else {
         return push_source::text(
             StatusCode::NOT_FOUND,
-            "lines are taken at /loki/api/v1/push and /loki/api/v1/raw",
+            "not found; send logs to /loki/api/v1/push or /loki/api/v1/raw",
         );
     };
     if route == Route::Ready {
@@ -76,7 +76,7 @@ pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBod
 fn report(intake: &Intake<Api>, refusal: &Refusal) {
     let new = || {
         let counter = intake.push.rejected.with_label_values(&[refusal.reason()]);
-        Warning::new(counter, &intake.id, "rejected a push request or a part of it")
+        Warning::new(counter, &intake.id, "a push request was fully or partly rejected")
     };
     let warning = intake.push.rejections.lock().entry(refusal.reason()).or_insert_with(new).clone();
     // A decoding error can quote the body, which may contain a secret, so only the debug log has it.
@@ -119,7 +119,8 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
             Ok(Some(tenant.into()))
         }
         _ => Err(Refusal::Malformed(format!(
-            "X-Scope-OrgID is no tenant: letters, digits and {TENANT_CHARS}, {MAX_TENANT} at most"
+            "invalid tenant ID in X-Scope-OrgID: only letters, digits and {TENANT_CHARS} are allowed, up \
+             to {MAX_TENANT} characters"
         ))),
     }
 }

@@ -108,7 +108,7 @@ impl Push for Api {
         );
         let unlabelled = metrics.counter(
             "collector_source_api_unlabelled_entries_total",
-            "Lines that were dropped as they had no label after relabelling: Loki takes none of these.",
+            "Lines dropped because they had no labels after relabeling, which Loki requires.",
         );
         Ok(Self {
             unlabelled: unlabelled.map_err(BuildError::new)?,

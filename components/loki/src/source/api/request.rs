@@ -296,7 +296,7 @@ fn json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
     let entries = stream.values.unwrap_or_default().into_iter().flatten().map(|entry| {
         let time = entry.time.0.parse();
         let time =
-            time.map_err(|_| format!("{:.50?} is no time in nanoseconds", model::Short(&entry.time.0)))?;
+            time.map_err(|_| format!("invalid nanosecond timestamp {:.50?}", model::Short(&entry.time.0)))?;
         let metadata = entry.metadata.into_iter().map(|(name, value)| (name.0, value.0)).collect();
         Ok(Pushed { time: Some(time), line: entry.line.0, metadata })
     });
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_read_with_and_without_metadata() {
+    fn json_is_decoded_with_and_without_metadata() {
         let body = br#"{"streams":[{"stream":{"b":"2","a":"\"1\""},"values":[["7","x\ny"],null,["8","z",{"t":"1"}]]},{"values":null}]}"#;
         let labels = r#"{a="\"1\"", b="2"}"#;
         assert_eq!(
@@ -347,13 +347,13 @@ mod tests {
     }
 
     #[test]
-    fn plain_lines_lose_their_ends_and_empty_ones_are_none() {
+    fn raw_lines_are_trimmed_and_empty_ones_skipped() {
         let found = lines(b"a\r\n\n b\nc", Format::Raw).unwrap();
         assert_eq!(found.iter().map(|line| &*line.2).collect::<Vec<_>>(), ["a", " b", "c"]);
     }
 
     #[test]
-    fn what_becomes_too_large_is_refused_before_it_takes_memory() {
+    fn oversized_body_is_rejected_before_decompression() {
         let packed = snap::raw::Encoder::new().compress_vec(&[0; 1000]).unwrap();
         assert!(unpack(&packed, PROTOBUF, 1000).is_ok());
         let error = unpack(&packed, PROTOBUF, 999).unwrap_err();
@@ -362,7 +362,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = protobuf(&body);
             let _ = json(&body);
             let _ = unpack(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000);

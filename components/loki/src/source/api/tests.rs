@@ -53,7 +53,7 @@ impl Stage {
 const TWO: &str = r#"{"streams":[{"stream":{"app":"web","__x":"y"},"values":[["5","a"],["5","a"]]}]}"#;
 
 #[tokio::test]
-async fn lines_get_labels_and_the_time_of_their_arrival() {
+async fn lines_get_labels_and_arrival_timestamps() {
     let stage = Stage::new("labels = { gateway = \"one\", app = \"fixed\" }");
     assert_eq!(stage.push(TWO).await, (204, String::new()));
     let lines = stage.lines.take();
@@ -64,14 +64,14 @@ async fn lines_get_labels_and_the_time_of_their_arrival() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_taken_is_answered_with_its_reason() {
+async fn invalid_requests_are_rejected_with_a_reason() {
     let stage = Stage::new("max_send_message_size = \"1KB\"");
     let json = || Request::post("/").header("content-type", "application/json");
     let push = "/api/v1/push";
     for (request, path, body, status, part) in [
         (json(), push, "{", 400, "EOF"),
         (json().header("content-encoding", "br"), push, "{}", 400, "not supported"),
-        (json().header("x-scope-orgid", "a|b"), push, "{}", 400, "no tenant"),
+        (json().header("x-scope-orgid", "a|b"), push, "{}", 400, "invalid tenant ID"),
         (json(), push, &*"x".repeat(2000), 413, "larger than 1024"),
         (json(), "/push", "{}", 404, "/loki/api/v1/push"),
         (Request::get("/"), push, "", 405, "POST"),
@@ -90,7 +90,7 @@ async fn what_can_not_be_taken_is_answered_with_its_reason() {
 }
 
 #[tokio::test]
-async fn without_room_senders_are_told_to_come_again() {
+async fn backpressure_returns_503() {
     let stage = Stage::new("");
     stage.lines.queue().set_room(Room::Full);
     assert_eq!(stage.push(TWO).await.0, 503);
@@ -100,14 +100,14 @@ async fn without_room_senders_are_told_to_come_again() {
 }
 
 #[tokio::test]
-async fn half_of_a_character_costs_no_line() {
+async fn lone_surrogate_does_not_drop_lines() {
     let stage = Stage::new("");
     assert_eq!(stage.push(&TWO.replacen("\"a\"", r#""cut \ud83d""#, 1)).await, (204, String::new()));
     assert_eq!(stage.lines.take().len(), 2);
 }
 
 #[tokio::test]
-async fn a_stream_without_labels_is_rejected_and_the_others_are_forwarded() {
+async fn unlabeled_stream_is_rejected_and_others_are_forwarded() {
     let stage = Stage::new("");
     let (status, text) = stage.push(&TWO.replacen('[', r#"[{"stream":{},"values":[["5","b"]]},"#, 1)).await;
     assert!(status == 400 && text.contains("no labels"), "{status} {text}");

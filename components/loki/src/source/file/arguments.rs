@@ -122,7 +122,7 @@ impl Arguments {
             // UTF-16 without a byte-order mark is big-endian (RFC 2781, section 4.3).
             name if name.eq_ignore_ascii_case("utf-16") => Ok(encoding_rs::UTF_16BE),
             name => Encoding::for_label_no_replacement(name.as_bytes()).ok_or_else(|| {
-                format!("encoding {name:?} is not known; write a name such as UTF-16LE or ISO-8859-1")
+                format!("unknown encoding {name:?}; expected a name such as UTF-16LE or ISO-8859-1")
             }),
         }
     }

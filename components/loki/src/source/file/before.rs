@@ -15,10 +15,7 @@ const NAME: &str = "positions.yml";
 fn tell_if_missing(folder: &Path, legacy: &str) {
     let is_first = !folder.join("positions.v1").exists();
     if is_first && !legacy.is_empty() && !Path::new(legacy).exists() {
-        tracing::info!(
-            file = legacy,
-            "no other program has left positions there; files begin as they are new"
-        );
+        tracing::info!(file = legacy, "legacy positions file not found; files are treated as new");
     }
 }
 
@@ -121,7 +118,7 @@ pub(in crate::source) fn cursors(folder: &Path, legacy: &str) -> Result<HashMap<
         damage = file.damage;
     }
     if let Some(Damage { text, .. }) = damage {
-        tracing::warn!("{text}; logs without a position are read as new ones");
+        tracing::warn!(cause = %text, "logs without a readable position are treated as new");
     }
     Ok(cursors)
 }
@@ -139,7 +136,7 @@ fn read<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(path: &Path) -> Resul
     Ok(syntax::from_yaml(&text).unwrap_or_else(|_: String| {
         let written = std::fs::metadata(path).and_then(|found| found.modified()).ok();
         let damage = Damage {
-            text: format!("positions file {} is damaged: repair or remove it", path.display()),
+            text: format!("positions file {} is corrupt; repair or remove it", path.display()),
             written,
         };
         Some(File { positions: beginning(&text).unwrap_or_default(), damage: Some(damage) })
@@ -191,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_costs_only_the_positions_that_are_lost() {
+    fn corrupt_file_keeps_its_readable_positions() {
         let folder = tempfile::tempdir().unwrap();
         let whole = "positions:\n  ? path: /a\n    labels: '{}'\n  : \"42\"\n";
         for (text, of_a) in [
@@ -203,8 +200,8 @@ mod tests {
             std::fs::write(folder.path().join(NAME), &text).unwrap();
             let before = Before::read(folder.path(), "").unwrap();
             assert_eq!(before.get("/a", "{}"), Some(of_a), "{text:?}");
-            assert_eq!(before.get("/b", "{}"), Some(None), "on_positions_file_error decides: {text:?}");
-            assert!(before.damage.unwrap().text.contains("positions.yml is damaged"));
+            assert_eq!(before.get("/b", "{}"), Some(None), "on_positions_file_error must apply: {text:?}");
+            assert!(before.damage.unwrap().text.contains("positions.yml is corrupt"));
             assert!(cursors(folder.path(), "").unwrap().is_empty());
         }
     }

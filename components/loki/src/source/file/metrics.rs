@@ -69,7 +69,7 @@ impl Metrics {
             active: metrics.gauge("loki_source_file_files_active_total", "Number of active files.")?,
             cut: metrics.counter(
                 "collector_source_file_cut_lines_total",
-                "Number of parts that lines of more than 1 MiB were cut into.",
+                "Number of parts into which lines longer than 1 MiB were split.",
             )?,
         })
     }
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_path_has_its_figures_until_it_is_left() {
+    fn path_metrics_exist_until_the_path_is_removed() {
         let registry = Registry::detached();
         let mut metrics = Metrics::new(&registry).unwrap();
         metrics.read(&"/a".into(), 2, 10, 20);

@@ -120,18 +120,17 @@ impl Reading {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let folder = setup.data_path();
         let before = Before::read(folder, &arguments.legacy_positions_file).map_err(BuildError::new)?;
-        let of_others = before
-            .damage
-            .as_ref()
-            .map(|damage| format!("{}; on_positions_file_error says where files begin", damage.text));
+        let of_others = before.damage.as_ref().map(|damage| {
+            format!("{}; on_positions_file_error determines where reading starts", damage.text)
+        });
         let options = options(&arguments, before).map_err(BuildError::new)?;
         let files = Files::open(folder, options).map_err(|error| {
-            BuildError::new(format!("positions in {} can't be read: {error}", folder.display()))
+            BuildError::new(format!("failed to read the positions in {}: {error}", folder.display()))
         })?;
         let damaged = files.positions().damaged();
         let own = || {
             format!(
-                "{damaged} positions in {} are damaged; older ones count, so that lines may come again",
+                "{damaged} positions in {} are corrupt; older values are used, so lines may be sent again",
                 folder.display()
             )
         };
@@ -226,7 +225,7 @@ impl Reading {
             };
             let text = format!("{}: {}", file.path, trouble.text);
             if self.troubles.get(file.path) != Some(trouble) {
-                tracing::warn!(component_id = &*self.id, "a file is not read: {text}");
+                tracing::warn!(component_id = &*self.id, cause = %text, "cannot read a log file");
             }
             troubles.insert(file.path.into(), trouble.clone());
             if trouble.is_fault {
@@ -237,7 +236,8 @@ impl Reading {
         faults.extend(self.wrong.iter().cloned());
         let unsaved = self.files.unsaved().map(|error| {
             format!(
-                "positions can't be saved in {}, so that lines come again after a restart: {error}; the collector's user has to own the folder",
+                "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
+                 sure the collector's user owns the directory",
                 self.folder.display()
             )
         });
@@ -268,7 +268,7 @@ impl Reading {
         if cut > 0 && !std::mem::replace(&mut self.has_cut, true) {
             tracing::warn!(
                 component_id = &*self.id,
-                "lines of more than 1 MiB are sent in parts; collector_source_file_cut_lines_total counts them"
+                "lines longer than 1 MiB are split; see collector_source_file_cut_lines_total"
             );
         }
     }
@@ -308,7 +308,8 @@ fn paths(target: &Labels, arguments: &Arguments, want: &mut dyn FnMut(&str, &Lab
     if !arguments.file_match.enabled {
         want(path, &own);
         let is_pattern = path.contains('*') && !Path::new(path).exists();
-        let remark = "is a pattern, and is taken for the name of a file; set file_match { enabled = true }";
+        let remark =
+            "looks like a glob pattern but is treated as a file name; set file_match { enabled = true }";
         return is_pattern.then(|| format!("{path} {remark}")).into_iter().collect();
     }
     let except = target.get("__path_exclude__").unwrap_or_default();

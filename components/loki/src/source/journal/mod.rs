@@ -146,12 +146,12 @@ impl Log for JournalLog {
                 let _ = batches.blocking_send(Err(error)); // the receiver may be gone
             }
         };
-        thread.spawn(read).map_err(|error| format!("no thread for the journal: {error}"))?;
+        thread.spawn(read).map_err(|error| format!("failed to start the journal reader thread: {error}"))?;
         Ok(Some(open))
     }
 
     async fn read(open: &mut Self::Open) -> Result<Option<Batch>, String> {
-        open.recv().await.unwrap_or_else(|| Err("the journal's thread has ended".to_owned())).map(Some)
+        open.recv().await.unwrap_or_else(|| Err("the journal reader thread exited".to_owned())).map(Some)
     }
 }
 

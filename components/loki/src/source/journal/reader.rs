@@ -40,7 +40,10 @@ impl Matches {
             };
             let (field, value) =
                 term.split_once('=').filter(|(field, _)| is_name(field)).ok_or_else(|| {
-                    format!("matches: {term:?} is no field with its value, such as _SYSTEMD_UNIT=ssh.service")
+                    format!(
+                        "matches: invalid filter {term:?}; expected FIELD=value, such as \
+                         _SYSTEMD_UNIT=ssh.service"
+                    )
                 })?;
             matches.0.entry(field.to_owned()).or_default().push(value.into());
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::format::{Header, JournalFile};
 use super::position::{Position, key};
 
-const RIGHTS: &str = "may not be read: add the collector's user to the group systemd-journal";
+const RIGHTS: &str = "is not readable; add the collector's user to the systemd-journal group";
 
 /// The result of a scan.
 #[derive(Default)]
@@ -83,7 +83,7 @@ impl Scanner {
                 directories.iter().map(|path| path.display().to_string()).collect();
             return Err(scan.problems.into_iter().next().unwrap_or_else(|| {
                 format!(
-                    "there is no journal in {}; in a container they have to be mounted",
+                    "no journal found in {}; in a container, the directories must be mounted",
                     directories.join(" and ")
                 )
             }));
@@ -124,7 +124,7 @@ pub(super) fn problem(path: &Path, error: &io::Error) -> Option<String> {
         // journald has just removed the file, or has not written it yet.
         ErrorKind::NotFound | ErrorKind::UnexpectedEof => return None,
         ErrorKind::PermissionDenied => RIGHTS.to_owned(),
-        ErrorKind::Unsupported => "is of a newer format: look for a newer collector".to_owned(),
+        ErrorKind::Unsupported => "has a newer format; upgrade the collector".to_owned(),
         _ if is_corrupt && is_unclean(path) => return None,
         _ if is_corrupt => format!("is corrupt ({error}): move it out of its directory"),
         _ => format!("cannot be read: {error}"),

@@ -47,7 +47,7 @@ async fn read(log: &mut JournalLog, from: &Cursor, count: usize) -> (Vec<String>
 }
 
 #[tokio::test]
-async fn entries_come_once_while_the_journal_grows_and_after_a_restart() {
+async fn entries_arrive_once_across_growth_and_restart() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), BEFORE);
     let mut all = log(folder.path(), "");
@@ -63,7 +63,7 @@ async fn entries_come_once_while_the_journal_grows_and_after_a_restart() {
 }
 
 #[tokio::test]
-async fn fields_choose_entries_and_are_part_of_json() {
+async fn matches_filter_entries_and_json_includes_fields() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), BEFORE);
     let matches = "matches = \"_SYSTEMD_UNIT=web.service PRIORITY=1 PRIORITY=3\"\nformat_as_json = true";
@@ -75,7 +75,7 @@ async fn fields_choose_entries_and_are_part_of_json() {
 }
 
 #[tokio::test]
-async fn a_file_of_a_newer_format_is_named_and_the_others_are_read() {
+async fn newer_format_file_is_reported_and_others_are_read() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), BEFORE);
     let mut newer = std::fs::read(folder.path().join("system.journal")).unwrap();
@@ -83,22 +83,22 @@ async fn a_file_of_a_newer_format_is_named_and_the_others_are_read() {
     std::fs::write(folder.path().join("user.journal"), newer).unwrap();
     let (journal, mut all) = source(folder.path(), "");
     assert_eq!(read(&mut all, &Cursor::default(), 40).await.0.len(), 40);
-    let [trouble] = &journal.troubles()[..] else { panic!("one file is left out") };
-    assert!(trouble.contains("user.journal is of a newer format"), "{trouble}");
+    let [trouble] = &journal.troubles()[..] else { panic!("expected one skipped file") };
+    assert!(trouble.contains("user.journal has a newer format"), "{trouble}");
 }
 
 #[tokio::test]
-async fn what_can_not_be_read_is_told_with_its_remedy() {
+async fn errors_include_a_remedy() {
     let folder = tempfile::tempdir().unwrap();
     let mut none = log(folder.path(), "");
     let mut open = none.open(&Cursor::default()).await.unwrap().unwrap();
     let error = JournalLog::read(&mut open).await.unwrap_err();
-    assert!(error.contains("there is no journal") && error.contains("mounted"), "{error}");
+    assert!(error.contains("no journal found") && error.contains("mounted"), "{error}");
     assert!(Matches::new("_PID").unwrap_err().contains("_SYSTEMD_UNIT=ssh.service"));
 }
 
 #[tokio::test]
-async fn a_file_that_a_crash_has_damaged_does_not_stop_the_others() {
+async fn corrupt_file_does_not_block_other_files() {
     /// The offset of that journal's last entry.
     const LAST: usize = 3_745_392;
     let folder = tempfile::tempdir().unwrap();
@@ -111,7 +111,7 @@ async fn a_file_that_a_crash_has_damaged_does_not_stop_the_others() {
 }
 
 #[tokio::test]
-async fn entries_come_once_when_the_files_change() {
+async fn entries_arrive_once_when_files_are_replaced() {
     let (folder, aside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     write(folder.path(), BEFORE);
     write(aside.path(), AFTER);
@@ -158,7 +158,7 @@ async fn an_entry_from_the_future_does_not_hide_later_entries() {
 }
 
 #[tokio::test]
-async fn max_age_applies_to_old_archives_but_not_to_a_boot_whose_clock_is_behind() {
+async fn max_age_applies_to_archives_but_not_new_active_files() {
     let directory = tempfile::tempdir().unwrap();
     let day = 24 * 3600;
     Fixture::new(1).add(-day, "too old").add(0, "a").write(directory.path(), "system@1.journal");
@@ -219,7 +219,7 @@ async fn entries_are_not_repeated_when_the_volatile_journal_is_flushed() {
 }
 
 #[tokio::test]
-async fn a_partial_copy_yields_its_entries_and_resumes_when_it_is_complete() {
+async fn partial_copy_is_read_and_resumes_when_complete() {
     let mut whole = Vec::new();
     flate2::read::GzDecoder::new(BEFORE).read_to_end(&mut whole).unwrap();
     let cut = memchr::memmem::find(&whole, b"line 20.").unwrap();
@@ -246,7 +246,7 @@ async fn a_partial_copy_yields_its_entries_and_resumes_when_it_is_complete() {
 
 proptest::proptest! {
     #[test]
-    fn no_corruption_panics_or_hangs(
+    fn corruption_does_not_panic_or_hang(
         changes in proptest::collection::vec((0_usize..4096, proptest::num::u8::ANY), 1..20),
         compression in proptest::sample::select(vec![Compression::None, Compression::Lz4, Compression::Zstd]),
     ) {

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_was_cut_off_is_read_as_a_whole() {
+    fn truncated_log_is_forwarded_in_full() {
         let mut cursor = Cursor::default();
         [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.add(line));
         let mut skipping = Skipping::new(&cursor);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn known_lines_are_skipped_although_the_server_has_dropped_earlier_ones() {
+    fn duplicates_are_skipped_when_server_dropped_earlier_lines() {
         let mut cursor = Cursor::default();
         [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.add(line));
         let mut skipping = Skipping::new(&cursor);
@@ -156,7 +156,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_line_comes_once_wherever_the_connection_breaks(
+        fn each_line_arrives_once_wherever_the_connection_breaks(
             steps in proptest::collection::vec(-400_000_000_i64..900_000_000, 1..40), cut in 0_usize..40, piece in 1_usize..7,
         ) {
             let mut time = 10 * NANOS;

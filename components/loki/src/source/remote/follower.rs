@@ -158,7 +158,7 @@ impl<L: Log> Follower<L> {
             }
             if let Some(safe) = self.ledger.take_lost() {
                 *cursor = safe;
-                return End::Again("lines were lost on their way".to_owned());
+                return End::Again("lines were lost downstream".to_owned());
             }
         }
     }
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_position_covers_only_acknowledged_lines_and_lost_ones_are_read_again() {
+    async fn position_covers_only_acked_lines_and_lost_ones_are_reread() {
         let mut fixture = Fixture::start();
         fixture.expect("0").await.settle();
         fixture.expect("1").await.settle();
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn reading_stops_under_backpressure_and_while_a_stage_pauses_the_log() {
+    async fn reading_stops_under_backpressure_or_stage_pause() {
         let mut fixture = Fixture::start();
         let first = fixture.expect("0").await;
         // The read that is in progress completes.

@@ -128,7 +128,10 @@ impl<R: Remote> Component for Following<R> {
         let lines =
             setup.metrics().counter(R::LINES, "Total number of successful entries sent via the component.");
         let positions = Positions::open(setup.data_path()).map_err(|error| {
-            BuildError::new(format!("positions in {} can't be read: {error}", setup.data_path().display()))
+            BuildError::new(format!(
+                "failed to read the positions in {}: {error}",
+                setup.data_path().display()
+            ))
         })?;
         let following = Self {
             remote,
@@ -335,7 +338,8 @@ impl<R: Remote> Following<R> {
         errors.sort();
         if let Err(error) = self.positions.save() {
             errors.push(format!(
-                "positions can't be saved in {}, so that lines come again after a restart: {error}; the collector's user has to own the folder",
+                "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
+                 sure the collector's user owns the directory",
                 setup.data_path().display()
             ));
         }
@@ -345,10 +349,10 @@ impl<R: Remote> Following<R> {
         if told.is_empty() {
             setup.health().healthy(format!("following {} logs", self.running.len()));
         } else if errors.is_empty() {
-            setup.health().flawed(format!("{} files are left out: {told}", troubles.len()));
+            setup.health().flawed(format!("{} files are skipped: {told}", troubles.len()));
         } else {
             setup.health().unhealthy(format!(
-                "{} of {} logs can't be read: {told}",
+                "failed to read {} of {} logs: {told}",
                 errors.len(),
                 self.running.len() + self.refused.len()
             ));

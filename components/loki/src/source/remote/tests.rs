@@ -182,7 +182,7 @@ impl Log for Waiting {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_update_from_discovery_ends_the_backoff_of_a_waiting_container() {
+async fn discovery_update_ends_backoff_of_a_waiting_container() {
     let (log, lines, wanted) = (Waiting::default(), CollectedLines::default(), watch::Sender::new(false));
     tokio::spawn(follower(log.clone(), &lines, &wanted).run());
     // The next retry is due at 61 s.

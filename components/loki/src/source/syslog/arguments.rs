@@ -124,7 +124,11 @@ impl Listener {
         if !self.tls_config.ca_pem.is_empty() || !self.tls_config.ca_file.is_empty() {
             let tls = &self.tls_config;
             if tls.cert_pem.is_empty() && tls.cert_file.is_empty() {
-                return Err("tls_config: the listener needs a certificate of its own: cert_pem or cert_file, and its key".to_owned());
+                return Err(
+                    "tls_config: the listener requires its own certificate; set cert_pem or cert_file, \
+                     and the key"
+                        .to_owned(),
+                );
             }
         }
         crate::labels::check_names(self.labels.keys().map(String::as_str))

@@ -59,7 +59,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn both_ways_may_follow_each_other() {
+    fn octet_counted_and_delimited_framing_can_be_mixed() {
         let mut come = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
         let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut come, b'\n', false)).collect();
         assert_eq!(messages, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
@@ -83,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_come_whole_in_whatever_pieces(texts in proptest::collection::vec("<[0-9]{1,2}>[a-z 0-9]{0,20}", 1..9), size in 1_usize..9, counts in any::<bool>()) {
+        fn messages_are_reassembled_from_any_chunking(texts in proptest::collection::vec("<[0-9]{1,2}>[a-z 0-9]{0,20}", 1..9), size in 1_usize..9, counts in any::<bool>()) {
             let stream: String = texts.iter().map(|text| {
                 if counts { format!("{} {text}", text.len()) } else { format!("{text}\n") }
             }).collect();

@@ -43,7 +43,7 @@ impl Listening {
     pub fn start(listener: &Listener, intake: &Arc<Intake>) -> Result<Self, String> {
         let failed = |error: std::io::Error| {
             format!(
-                "can't listen on {}: {error}; set listener > address to an address of this machine that is free",
+                "failed to listen on {}: {error}; set listener > address to a free address of this machine",
                 listener.address
             )
         };
@@ -87,12 +87,12 @@ async fn serve(stream: Admitted, from: SocketAddr, tls: Option<Arc<TlsSource>>, 
     let Some(tls) = tls else { return read(stream, from, shared).await };
     let (config, stale) = tls.current();
     if let Some(error) = stale {
-        tracing::warn!(%error, "the last good TLS material stays in force");
+        tracing::warn!(%error, "failed to reload the TLS configuration; keeping the previous one");
     }
     match timeout(HANDSHAKE, TlsAcceptor::from(config).accept(stream)).await {
         Ok(Ok(stream)) => read(stream, from, shared).await,
         Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
-        Err(_) => tracing::debug!(%from, "TLS handshake took too long"),
+        Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
     }
 }
 

@@ -252,7 +252,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn facilities_have_the_names_that_alloy_gives_them() {
+    fn facility_names_match_alloy() {
         let names = ["<78>", "<96>", "<104>", "<112>", "<120>"].map(|text| Message::raw(text).facility);
         assert_eq!(names, ["cron", "ntp", "security", "console", "cron2"]);
     }
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_ciscos_devices_are_read() {
+    fn cisco_messages_are_parsed() {
         let text = "<189>269614: 000123: core1: *Apr 11 10:02:08.123 UTC: %LINK-3-UPDOWN: Interface down";
         let message = Message::read(text, NOW);
         assert_eq!((message.counter, message.sequence, message.host), ("269614", "000123", "core1"));
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_of_these_is_text() {
+    fn unrecognized_input_becomes_message_text() {
         for text in ["hello", "http://x", "<999>a", "<13>no time: here", "<13>1 x", "<", ""] {
             let message = Message::read(text, NOW);
             assert!(text.ends_with(message.text) && message.time.is_none(), "{text}: {message:?}");
@@ -337,7 +337,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(text in "(<[0-9]{1,3}>)?(1 |Apr 1|[0-9: ]{0,5})?.*") {
+        fn arbitrary_text_does_not_panic(text in "(<[0-9]{1,3}>)?(1 |Apr 1|[0-9: ]{0,5})?.*") {
             let message = Message::read(&text, NOW);
             prop_assert!(text.ends_with(message.text));
         }

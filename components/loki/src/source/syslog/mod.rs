@@ -55,7 +55,7 @@ impl Component for Syslog {
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         if arguments.listener.iter().any(|one| one.tls().is_some() && one.protocol == Protocol::Udp) {
             tracing::warn!(
-                "tls_config has no effect with protocol = \"udp\": these lines come as anybody can read them"
+                "tls_config has no effect with protocol = \"udp\"; messages are received unencrypted"
             );
         }
         let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
@@ -70,7 +70,7 @@ impl Component for Syslog {
             |name: &str, message| Warning::new(limits.with_label_values(&[name]), setup.id(), message);
         let dropped = counter(
             "collector_source_syslog_dropped_datagrams_total",
-            "Datagrams that were dropped as there was no room further down.",
+            "Datagrams dropped because of downstream backpressure.",
         )?;
         let intake = Arc::new(Intake {
             outputs: ArcSwap::from_pointee(outputs),
@@ -81,7 +81,7 @@ impl Component for Syslog {
             )?,
             errors: counter(
                 "loki_source_syslog_parsing_errors_total",
-                "Messages without a priority. They are handed on as they are.",
+                "Messages without a priority. They are forwarded unchanged.",
             )?,
             empty: counter(
                 "loki_source_syslog_empty_messages_total",
@@ -170,7 +170,7 @@ impl Syslog {
             Some(error) => setup.health().unhealthy(error.clone()),
             None if !self.intake.has_room() => {
                 setup.health().unhealthy(
-                    "a receiver further down has no room: datagrams are dropped, connections wait",
+                    "a downstream component is full: datagrams are dropped and connections are paused",
                 );
             }
             None => setup.health().healthy(format!("listening on {}", addresses.join(", "))),

@@ -39,7 +39,7 @@ impl Stage {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), wait).await.expect("the lines arrive");
+        tokio::time::timeout(Duration::from_secs(20), wait).await.expect("the lines should arrive");
         self.lines.take()
     }
 }
@@ -48,7 +48,7 @@ const BOTH: &str = "listener {\naddress = \"127.0.0.1:0\"\nlabels = {a = \"b\"}\
                     listener {\naddress = \"127.0.0.1:0\"\nprotocol = \"udp\"\n}";
 
 #[tokio::test]
-async fn messages_come_by_connection_and_as_datagrams() {
+async fn messages_arrive_over_tcp_and_udp() {
     let mut stage = Stage::new(BOTH);
     let [tcp, udp] = [0, 1].map(|place: usize| stage.syslog.listening[place].address);
     let mut stream = TcpStream::connect(tcp).await.unwrap();
@@ -66,14 +66,14 @@ async fn messages_come_by_connection_and_as_datagrams() {
     // The connection survives an update, and a listener that fails to bind leaves the old ones running.
     let with_third = format!("{BOTH}\nlistener {{\naddress = \"203.0.113.1:5\"\n}}");
     let error = stage.syslog.update(arguments(&stage.lines, &with_third), &stage.setup).await.unwrap_err();
-    assert!(error.contains("can't listen on 203.0.113.1:5"), "{error}");
+    assert!(error.contains("failed to listen on 203.0.113.1:5"), "{error}");
     stream.write_all(b"<13>1 - - - - - - four").await.unwrap();
     stream.shutdown().await.unwrap();
     assert_eq!(stage.lines(1).await[0].text, "four");
 }
 
 #[tokio::test]
-async fn rules_see_what_a_message_says_and_who_sends_it() {
+async fn relabel_rules_see_message_and_sender_labels() {
     let mut stage = Stage::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
     let rule = |source: &str, target: &str| component::RuleBlock {
         source_labels: vec![source.to_owned()],
@@ -115,7 +115,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn datagrams_above_the_rate_of_a_limit_are_delayed_and_not_dropped() {
+async fn datagrams_above_a_rate_limit_are_delayed_not_dropped() {
     let stage = Stage::new(BOTH);
     let _process = stage.process("stage.limit {\nrate = 0.001\nburst = 2\n}");
     let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -129,7 +129,7 @@ async fn datagrams_above_the_rate_of_a_limit_are_delayed_and_not_dropped() {
 }
 
 #[tokio::test]
-async fn under_backpressure_datagrams_are_counted_as_dropped_and_connections_wait() {
+async fn backpressure_drops_datagrams_and_pauses_connections() {
     let stage = Stage::new(BOTH);
     let [tcp, udp] = [0, 1].map(|place: usize| stage.syslog.listening[place].address);
     stage.lines.queue().set_room(Room::Full);

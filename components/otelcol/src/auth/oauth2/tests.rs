@@ -22,13 +22,13 @@ async fn asked(arguments: &str) -> (String, Vec<(String, String)>) {
         client.send(http::Request::get(server.url("/")).body(Default::default()).unwrap()).await.unwrap();
     }
     let asked = server.take();
-    assert_eq!(asked.len(), 3, "a token that lives for less than expiry_buffer is kept, too");
+    assert_eq!(asked.len(), 3, "a token with a lifetime below expiry_buffer must also be cached");
     assert_eq!(asked[2].headers()["authorization"], "Bearer t");
     (url, url::form_urlencoded::parse(asked[0].body()).into_owned().collect())
 }
 
 #[tokio::test]
-async fn an_assertion_is_signed_and_exchanged_for_a_token() {
+async fn jwt_assertion_is_signed_and_exchanged_for_token() {
     let (url, form) = asked(&format!(
         "grant_type = {JWT_BEARER:?}\nclient_certificate_key_file = {KEY_FILE:?}\nclient_certificate_key_id = \"k\"\n\
          signature_algorithm = \"RS512\"\nscopes = [\"a\", \"b\"]\nclaims = {{sub = \"other\", more = {{list = [1, true]}}}}"
@@ -58,7 +58,7 @@ async fn an_assertion_is_signed_and_exchanged_for_a_token() {
 }
 
 #[tokio::test]
-async fn parameters_may_have_several_values_and_replace_the_grant() {
+async fn endpoint_params_allow_multiple_values_and_override_grant() {
     let (_, form) =
         asked("client_secret = \"s\"\nendpoint_params = {grant_type = [\"x\"], to = [\"a\", \"b\"]}").await;
     let form: Vec<String> = form.iter().map(|(name, value)| format!("{name}={value}")).collect();

@@ -161,10 +161,14 @@ impl Arguments {
 impl HistogramConfig {
     fn validate(&self) -> Result<(), String> {
         match (&self.exponential, &self.explicit) {
-            (Some(_), Some(_)) => Err("only one of exponential and explicit is possible".to_owned()),
-            (None, None) => Err("a block exponential or explicit is needed".to_owned()),
+            (Some(_), Some(_)) => {
+                Err("only one of the blocks `exponential` and `explicit` is allowed".to_owned())
+            }
+            (None, None) => Err("an `exponential` or `explicit` block is required".to_owned()),
             (Some(ExponentialConfig { max_size: 0 }), _) => Err("max_size must be greater than 0".to_owned()),
-            (_, Some(explicit)) if !explicit.buckets.is_sorted() => Err("buckets must rise".to_owned()),
+            (_, Some(explicit)) if !explicit.buckets.is_sorted() => {
+                Err("`buckets` must be in ascending order".to_owned())
+            }
             _ => Ok(()),
         }
     }

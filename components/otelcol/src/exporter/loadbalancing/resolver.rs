@@ -82,9 +82,10 @@ impl ResolverConfig {
         match given.into_iter().filter(|given| *given).count() {
             1 => {}
             0 => {
-                return Err("resolver: a block static, dns, kubernetes or aws_cloud_map is needed".to_owned());
+                return Err("resolver: a `static`, `dns`, `kubernetes` or `aws_cloud_map` block is required"
+                    .to_owned());
             }
-            _ => return Err("resolver: only one block is possible".to_owned()),
+            _ => return Err("resolver: only one block is allowed".to_owned()),
         }
         if self.listed.as_ref().is_some_and(|listed| listed.hostnames.is_empty()) {
             return Err("resolver > static: hostnames must not be empty".to_owned());
@@ -130,15 +131,19 @@ impl Counted {
     pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
         let name = |end: &str| format!("otelcol_loadbalancer_num_{end}");
         Ok(Self {
-            receivers: metrics.gauges(&name("backends"), "Receivers that are known.", &["resolver"])?,
+            receivers: metrics.gauges(
+                &name("backends"),
+                "Number of backends currently in use.",
+                &["resolver"],
+            )?,
             changes: metrics.counters(
                 &name("backend_updates_total"),
-                "Changes of the receivers.",
+                "Total number of updates to the list of backends.",
                 &["resolver"],
             )?,
             looks: metrics.counters(
                 &name("resolutions_total"),
-                "Looks for receivers.",
+                "Total number of backend resolutions.",
                 &["resolver", "success"],
             )?,
         })
@@ -267,7 +272,7 @@ impl Resolver {
                         return;
                     }
                 }
-                Ok(_) => self.trouble = Some("there are no receivers".to_owned()),
+                Ok(_) => self.trouble = Some("no backends found".to_owned()),
                 Err(error) => self.trouble = Some(error),
             }
         }
@@ -277,7 +282,7 @@ impl Resolver {
 async fn lookup(dns: Dns) -> Found {
     let port = dns.port.parse().unwrap_or(4317_u16);
     let asked = tokio::time::timeout(dns.timeout, tokio::net::lookup_host((&*dns.hostname, port))).await;
-    let answer = asked.map_err(|_| format!("{}: no answer from DNS in time", dns.hostname))?;
+    let answer = asked.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
     let addresses = answer.map_err(|error| format!("{}: {error}", dns.hostname))?;
     Ok(addresses.map(|address| address.to_string()).collect())
 }

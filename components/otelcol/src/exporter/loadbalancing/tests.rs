@@ -13,7 +13,7 @@ fn resolver(source: &str) -> Result<ResolverConfig, String> {
 }
 
 #[tokio::test]
-async fn receivers_are_listed_or_looked_up() {
+async fn static_and_dns_resolvers_find_backends() {
     for (source, expected) in [
         ("static { hostnames = [\"b:1\", \"a\", \"a\"] }", ["a", "b:1"].as_slice()),
         ("dns {\nhostname = \"127.0.0.1\"\nport = \"5000\"\n}", &["127.0.0.1:5000"]),
@@ -34,7 +34,7 @@ async fn receivers_are_listed_or_looked_up() {
 }
 
 #[tokio::test]
-async fn cloud_map_is_asked_for_the_instances_of_a_service() {
+async fn cloud_map_resolver_queries_service_instances() {
     let instances = json!({"Instances": [
         {"Attributes": {"AWS_INSTANCE_IPV4": "192.0.2.1", "AWS_INSTANCE_PORT": "5000"}},
         {"Attributes": {"AWS_INSTANCE_IPV6": "2001:db8::1"}},
@@ -60,7 +60,7 @@ async fn cloud_map_is_asked_for_the_instances_of_a_service() {
 }
 
 #[test]
-fn exactly_one_way_to_find_them_is_given() {
+fn exactly_one_valid_resolver_is_required() {
     for wrong in [
         "",
         "static { hostnames = [] }",

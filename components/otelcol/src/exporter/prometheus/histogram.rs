@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_are_written_where_there_are_any() {
+    fn sparse_encoding_omits_large_gaps() {
         let (spans, differences) = sparse([(1, 2), (1, 1), (2, 5), (4, 1), (9, 7), (10, 0)].into_iter());
         let spans: Vec<(i32, u32)> = spans.iter().map(|span| (span.offset, span.length)).collect();
         assert_eq!(spans, [(1, 4), (4, 1)]);

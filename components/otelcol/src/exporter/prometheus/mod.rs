@@ -28,9 +28,8 @@ use series::Chunks;
 /// senders. A longer one could make the series stale (Prometheus looks back 5 minutes).
 const INFO_EVERY: Duration = Duration::from_secs(30);
 
-const UNSUPPORTED: &str = "data points are dropped that Prometheus has no form for: deltas, for which \
-                           otelcol.processor.deltatocumulative can stand before this component, or histograms with very \
-                           wide buckets";
+const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: deltas (convert them first with \
+     otelcol.processor.deltatocumulative) or histograms with very wide buckets";
 
 /// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Delta metrics
 /// are dropped; convert them first with `otelcol.processor.deltatocumulative`.
@@ -89,8 +88,8 @@ impl Bridge for Prometheus {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let help =
-            "Data points that Prometheus has no form for: deltas, and histograms with very wide buckets.";
+        let help = "Total number of data points that Prometheus cannot represent: deltas, and histograms with \
+             very wide buckets.";
         let dropped = setup.metrics().counter("collector_otelcol_unsupported_points_total", help);
         let dropped = dropped.map_err(BuildError::new)?;
         Ok(Self {

@@ -209,9 +209,9 @@ impl<'a, 'r> Rows<'a, 'r> {
                 self.found.push(point.row("_count", None, point.message.number(4) as f64));
                 point.message.each(&mut |number, value| {
                     if let (6, Raw::Bytes(Cow::Borrowed(content))) = (number, value) {
-                        let of = Message::new(content);
-                        let quantile = Some(("quantile", of.double(1).unwrap_or(0.0)));
-                        self.found.push(point.row("", quantile, of.double(2).unwrap_or(0.0)));
+                        let value_at_quantile = Message::new(content);
+                        let quantile = Some(("quantile", value_at_quantile.double(1).unwrap_or(0.0)));
+                        self.found.push(point.row("", quantile, value_at_quantile.double(2).unwrap_or(0.0)));
                     }
                     true
                 });

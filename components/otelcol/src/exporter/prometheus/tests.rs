@@ -56,7 +56,7 @@ fn request(metric: &str) -> String {
 }
 
 #[test]
-fn a_counter_has_its_unit_its_job_and_its_scope() {
+fn counter_has_unit_suffix_job_and_scope_labels() {
     let metric = r#"{"name":"sent","unit":"By","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[
         {"asInt":"7","timeUnixNano":"5000000","attributes":[{"key":"http.method","value":{"stringValue":"GET"}}]}]}}"#;
     let found = samples("", &request(metric));
@@ -72,7 +72,7 @@ fn a_counter_has_its_unit_its_job_and_its_scope() {
 const QUIET: &str = "include_target_info = false\ninclude_scope_labels = false";
 
 #[test]
-fn a_histogram_has_buckets_that_add_up() {
+fn explicit_histogram_has_cumulative_buckets() {
     let metric = r#"{"name":"d","unit":"s","histogram":{"aggregationTemporality":2,"dataPoints":[
         {"count":"6","sum":9.5,"bucketCounts":["1","2","3"],"explicitBounds":[0.5,1],"timeUnixNano":"5000000"}]}}"#;
     let expected = [
@@ -88,7 +88,7 @@ fn a_histogram_has_buckets_that_add_up() {
 }
 
 #[test]
-fn a_histogram_with_a_scale_becomes_a_native_one() {
+fn exponential_histogram_becomes_native_histogram() {
     let metric = r#"{"name":"e","exponentialHistogram":{"aggregationTemporality":2,"dataPoints":[
         {"count":"5","sum":3,"scale":9,"zeroCount":"1","positive":{"offset":-1,"bucketCounts":["1","2","1"]},"timeUnixNano":"1000000"}]}}"#;
     let found = samples(QUIET, &request(metric));
@@ -98,7 +98,7 @@ fn a_histogram_with_a_scale_becomes_a_native_one() {
 }
 
 #[test]
-fn deltas_are_left_out_and_ends_are_told() {
+fn deltas_are_dropped_and_no_value_flag_marks_staleness() {
     let delta = r#"{"name":"d","sum":{"aggregationTemporality":1,"dataPoints":[{"asInt":1}]}}"#;
     let gone = r#"{"name":"g","gauge":{"dataPoints":[{"flags":1,"timeUnixNano":"1000000"}]}}"#;
     assert_eq!(samples(QUIET, &request(&format!("{delta},{gone}"))), [r#"{__name__="g", job="shop"} NaN 1"#]);

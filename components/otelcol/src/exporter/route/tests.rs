@@ -58,7 +58,11 @@ fn owners(key: RoutingKey, kind: Kind, receivers: u8) -> String {
         for telemetry in end.take() {
             Otlp::settle(telemetry.rewrite(otlp::Level::Item, &mut |entry| {
                 let number = entry.item.number([7, 2, 1][kind as usize]) as usize;
-                assert_eq!(std::mem::replace(&mut owners[number - 1], letter), '-', "it comes once");
+                assert_eq!(
+                    std::mem::replace(&mut owners[number - 1], letter),
+                    '-',
+                    "each item must be delivered once"
+                );
                 true
             }));
         }
@@ -67,7 +71,7 @@ fn owners(key: RoutingKey, kind: Kind, receivers: u8) -> String {
 }
 
 #[test]
-fn receivers_are_those_that_opentelemetrys_collector_picks() {
+fn routing_matches_opentelemetry_collector() {
     #[rustfmt::skip]
     let recorded = [
         (RoutingKey::TraceId, Kind::Traces, "spfcmmbpkcrforjegjladafdkriltqdpkegrbafnkkjlpidrqihbnreaofaj"),
@@ -86,7 +90,7 @@ fn receivers_are_those_that_opentelemetrys_collector_picks() {
 }
 
 #[test]
-fn only_the_traces_of_a_receiver_that_comes_or_goes_move() {
+fn adding_a_backend_moves_only_its_traces() {
     let [few, more] = [3, 4].map(|receivers| owners(RoutingKey::TraceId, Kind::Traces, receivers));
     assert!(more.contains('d'), "{more}");
     assert!(few.chars().zip(more.chars()).all(|(one, other)| one == other || other == 'd'), "{few} {more}");

@@ -174,8 +174,8 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if let Some(unknown) = self.extract.metadata.iter().find(|name| !METADATA.contains(&name.as_str())) {
             let nearest = syntax::nearest(METADATA.iter().map(|known| (unknown.as_str(), *known)));
-            let all = || format!("there are {}", METADATA.join(", "));
-            return Err(format!("metadata {unknown:?} is not known; {}", nearest.unwrap_or_else(all)));
+            let all = || format!("expected one of {}", METADATA.join(", "));
+            return Err(format!("unknown metadata {unknown:?}; {}", nearest.unwrap_or_else(all)));
         }
         for field in self.extract.label.iter().chain(&self.extract.annotation) {
             field.validate()?;
@@ -187,7 +187,9 @@ impl Arguments {
             match &*source.from {
                 "connection" => {}
                 "resource_attribute" if !source.name.is_empty() => {}
-                "resource_attribute" => return Err("from = \"resource_attribute\" needs a name".to_owned()),
+                "resource_attribute" => {
+                    return Err("from = \"resource_attribute\" requires a name".to_owned());
+                }
                 other => {
                     return Err(format!("from {other:?} must be \"connection\" or \"resource_attribute\""));
                 }
@@ -212,7 +214,7 @@ impl Field {
             return Err(format!("from {:?} must be one of {}", self.from, kinds.join(", ")));
         }
         if !self.key.is_empty() && !self.key_regex.is_empty() {
-            return Err("key and key_regex exclude each other".to_owned());
+            return Err("key and key_regex are mutually exclusive".to_owned());
         }
         pattern(&self.key_regex).map(drop)
     }
@@ -226,7 +228,7 @@ impl Filter {
             "not-equals" => Ok(format!("{key}!={value}")),
             "exists" if is_label => Ok(key.clone()),
             "does-not-exist" if is_label => Ok(format!("!{key}")),
-            other => Err(format!("op {other:?} of {key:?} is not possible")),
+            other => Err(format!("unsupported op {other:?} for {key:?}")),
         };
         let labels = self.label.iter().map(|label| condition(label, true)).collect::<Result<Vec<_>, _>>()?;
         let mut fields =

@@ -138,7 +138,7 @@ impl K8sAttributes {
         // The name matches the OpenTelemetry Collector's (`processor/k8sattributesprocessor/metadata.yaml`).
         let counters = setup.metrics().counters(
             "otelcol_otelcol_k8s_pod_association_total",
-            "Number of resources whose pod was looked for",
+            "Total number of pod lookups for resources",
             &["status"],
         );
         let counters = counters.map_err(BuildError::new)?;
@@ -177,7 +177,8 @@ impl K8sAttributes {
             self.health.healthy(Self::ACTIVITY);
         } else if self.began.elapsed() > PATIENCE {
             self.health.unhealthy(
-                "the API server of Kubernetes has not told all objects yet; telemetry goes on without them",
+                "the initial listing from the Kubernetes API server is incomplete; forwarding telemetry \
+                 without the missing metadata",
             );
         }
     }

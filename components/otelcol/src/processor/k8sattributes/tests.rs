@@ -34,7 +34,11 @@ impl Stage {
         to.fill(collected.clone());
         let next = Fanout::new(vec![to.only(Kind::Traces)], &setup).unwrap();
         let stage = Self { component, next, collected, _to: to };
-        assert_eq!(stage.component.room(), Room::Blocked, "nothing goes on without attributes");
+        assert_eq!(
+            stage.component.room(),
+            Room::Blocked,
+            "backpressure must apply until the pods are listed"
+        );
         until("the pods", || {
             stage.component.release(false, &stage.next);
             stage.component.room() == Room::Free
@@ -81,7 +85,7 @@ fn pod(name: &str, ip: &str) -> Value {
 }
 
 #[tokio::test]
-async fn telemetry_gets_the_attributes_of_its_pod() {
+async fn adds_attributes_of_matching_pod() {
     let server = ApiServer::start().await;
     server.apply(pod("web-1", "10.0.0.1"));
     let stage = Stage::new(&server, "").await;
@@ -108,7 +112,7 @@ async fn telemetry_gets_the_attributes_of_its_pod() {
 }
 
 #[tokio::test]
-async fn labels_annotations_and_what_pods_belong_to() {
+async fn copies_labels_annotations_and_owner_metadata() {
     let server = ApiServer::start().await;
     server.apply(pod("web-1", "10.0.0.1"));
     server.apply(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"env": "prod"}}}));
@@ -135,7 +139,11 @@ async fn labels_annotations_and_what_pods_belong_to() {
     expected.as_object_mut().unwrap().remove("container.id");
     expected["k8s.pod.uid"] = json!("uid-web-1");
     assert_eq!(stage.pass(&[("k8s.pod.uid", "uid-web-1")], ""), expected);
-    assert_eq!(stage.pass(&[], "10.0.0.1"), json!({}), "addresses are not asked for");
+    assert_eq!(stage.pass(&[], "10.0.0.1"), json!({}), "no association rule matches by IP address");
     let expected = json!({"k8s.namespace.name": "shop", "k8s.namespace.labels.env": "prod"});
-    assert_eq!(stage.pass(&[("k8s.namespace.name", "shop")], ""), expected, "no pod, but a namespace");
+    assert_eq!(
+        stage.pass(&[("k8s.namespace.name", "shop")], ""),
+        expected,
+        "namespace labels must be added without a matching pod"
+    );
 }

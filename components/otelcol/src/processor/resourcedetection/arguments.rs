@@ -145,7 +145,7 @@ impl System {
         let known = ["os", "dns", "cname", "lookup"];
         match self.hostname_sources.iter().find(|source| !known.contains(&source.as_str())) {
             Some(unknown) => {
-                Err(format!("invalid hostname source {unknown:?}; there are {}", known.join(", ")))
+                Err(format!("invalid hostname source {unknown:?}; expected one of {}", known.join(", ")))
             }
             None => Ok(()),
         }
@@ -228,7 +228,7 @@ pub struct Switch {
 
 /// Defines `resource_attributes` blocks. Each entry gives an attribute and whether it is enabled by default.
 macro_rules! attributes {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident = $text:literal $told:literal,)+ })+) => {$(
+    ($($(#[$doc:meta])* $name:ident { $($field:ident = $text:literal $default:literal,)+ })+) => {$(
         $(#[$doc])*
         #[derive(Block, Clone, Debug, Default, PartialEq)]
         pub struct $name {
@@ -240,9 +240,9 @@ macro_rules! attributes {
         }
 
         impl $name {
-            pub(super) fn tells(&self, name: &str) -> bool {
+            pub(super) fn is_enabled(&self, name: &str) -> bool {
                 match name {
-                    $($text => self.$field.as_ref().map_or($told, |switch| switch.enabled),)+
+                    $($text => self.$field.as_ref().map_or($default, |switch| switch.enabled),)+
                     _ => false,
                 }
             }

@@ -73,7 +73,7 @@ impl Metadata {
             ("host.type", text(&document, "instanceType")),
             ("host.name", &host),
         ];
-        let mut found = told(&names, |name| settings.resource_attributes.tells(name));
+        let mut found = told(&names, |name| settings.resource_attributes.is_enabled(name));
         if !settings.tags.is_empty() {
             let tags = get("/latest/meta-data/tags/instance").await.unwrap_or_default();
             for tag in tags.lines().filter(|tag| fits(&settings.tags, tag)) {
@@ -118,7 +118,7 @@ impl Metadata {
             ("gcp.gce.instance.group_manager.zone", group_zone),
             ("gcp.gce.instance.group_manager.region", group_region),
         ];
-        Ok(told(&names, |name| settings.resource_attributes.tells(name)))
+        Ok(told(&names, |name| settings.resource_attributes.is_enabled(name)))
     }
 
     /// <https://learn.microsoft.com/en-us/azure/virtual-machines/instance-metadata-service>
@@ -146,7 +146,7 @@ impl Metadata {
             ("azure.vm.scaleset.name", text(&machine, "vmScaleSetName")),
             ("azure.resourcegroup.name", text(&machine, "resourceGroupName")),
         ];
-        let mut found = told(&names, |name| settings.resource_attributes.tells(name));
+        let mut found = told(&names, |name| settings.resource_attributes.is_enabled(name));
         for tag in machine["tagsList"].as_array().into_iter().flatten() {
             if fits(&settings.tags, text(tag, "name")) {
                 found
@@ -158,7 +158,8 @@ impl Metadata {
 }
 
 pub(super) fn json(text: &str) -> Result<Json, String> {
-    serde_json::from_str(text).map_err(|error| format!("the cloud's metadata is not JSON: {error}"))
+    serde_json::from_str(text)
+        .map_err(|error| format!("the cloud metadata response is not valid JSON: {error}"))
 }
 
 pub(super) fn text<'a>(object: &'a Json, name: &str) -> &'a str {

@@ -51,7 +51,7 @@ impl Drop for Asking {
 
 impl Transform for ResourceDetection {
     const NAME: &'static str = "otelcol.processor.resourcedetection";
-    const ACTIVITY: &'static str = "adding attributes of the machine";
+    const ACTIVITY: &'static str = "adding host attributes";
     const TICK: Option<Duration> = Some(Duration::from_millis(100));
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -114,7 +114,7 @@ async fn detect(arguments: &Arguments, link_local: &str, google: &str, health: &
         for detector in &arguments.detectors {
             let asking =
                 tokio::time::timeout(arguments.timeout, ask(*detector, arguments, link_local, google));
-            match asking.await.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
+            match asking.await.unwrap_or_else(|_| Err("timed out".to_owned())) {
                 Ok(theirs) => {
                     let news =
                         theirs.into_iter().filter(|(name, _)| !found.iter().any(|(known, _)| known == name));
@@ -128,8 +128,8 @@ async fn detect(arguments: &Arguments, link_local: &str, google: &str, health: &
             health.healthy(ResourceDetection::ACTIVITY);
             return found;
         }
-        let message = format!("not all is known of this machine: {}", failures.join("; "));
-        tracing::warn!("{message}");
+        let message = format!("resource detection is incomplete: {}", failures.join("; "));
+        tracing::warn!(error = %failures.join("; "), "resource detection is incomplete");
         if !arguments.fail_on_missing_metadata && !arguments.ec2.fail_on_missing_metadata {
             health.flawed(message);
             return found;
@@ -155,7 +155,7 @@ async fn ask(
             if node.is_empty() {
                 return Err(format!("the environment variable {} is not set", settings.node_from_env_var));
             }
-            let is_told = settings.resource_attributes.tells("k8s.node.name");
+            let is_told = settings.resource_attributes.is_enabled("k8s.node.name");
             Ok(is_told.then(|| ("k8s.node.name".to_owned(), node.into())).into_iter().collect())
         }
         Detector::Ec2 => Metadata::new(link_local)?.ec2(&arguments.ec2).await,
@@ -178,9 +178,7 @@ async fn ask(
             platforms::eks(&api, link_local, &arguments.eks).await
         }
         Detector::Aks => platforms::aks(link_local, &arguments.aks).await,
-        _ => {
-            Err("this detector is not supported; give its attributes as OTEL_RESOURCE_ATTRIBUTES".to_owned())
-        }
+        _ => Err("this detector is not supported; set its attributes in OTEL_RESOURCE_ATTRIBUTES".to_owned()),
     }
 }
 

@@ -76,7 +76,7 @@ macro_rules! attributes {
 
         impl Attributes {
             /// Returns whether an attribute is enabled, or `None` if it is not configured.
-            pub(super) fn tells(&self, name: &str) -> Option<bool> {
+            pub(super) fn is_enabled(&self, name: &str) -> Option<bool> {
                 match name {
                     $($text => self.$field.as_ref().map(|switch| switch.enabled),)+
                     _ => None,

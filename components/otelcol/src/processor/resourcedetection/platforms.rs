@@ -25,7 +25,7 @@ impl Platform {
     /// Returns whether an attribute is enabled. Unconfigured attributes are enabled if they are in
     /// `by_default`.
     fn tells(&self, name: &str, by_default: &[&str]) -> bool {
-        self.resource_attributes.tells(name).unwrap_or_else(|| by_default.contains(&name))
+        self.resource_attributes.is_enabled(name).unwrap_or_else(|| by_default.contains(&name))
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<Found, St
         ("aws.ecs.task.revision", text(&task, "Revision")),
         ("aws.ecs.launchtype", &text(&task, "LaunchType").to_lowercase()),
     ];
-    let wants = |name: &str| settings.resource_attributes.tells(name) != Some(false);
+    let wants = |name: &str| settings.resource_attributes.is_enabled(name) != Some(false);
     let mut found = told(&names, wants);
     found.extend(logs(&task, text(&own, "DockerId"), account).into_iter().filter(|(name, _)| wants(name)));
     Ok(found)

@@ -11,7 +11,8 @@ use super::arguments::System;
 /// (<https://opentelemetry.io/docs/specs/otel/resource/sdk/>). One invalid pair rejects the whole value.
 pub(super) fn of_variable(text: &str) -> Result<Found, String> {
     let pair = |pair: &str| {
-        let (name, value) = pair.split_once('=').ok_or_else(|| format!("{pair:?} is no NAME=VALUE"))?;
+        let (name, value) =
+            pair.split_once('=').ok_or_else(|| format!("{pair:?} is not a NAME=VALUE pair"))?;
         let value = percent_encoding::percent_decode_str(value.trim()).decode_utf8_lossy().into_owned();
         Ok((name.trim().to_owned(), Value::from(value)))
     };
@@ -22,7 +23,7 @@ pub(super) fn of_variable(text: &str) -> Result<Found, String> {
 
 /// Detects the attributes of the operating system and hardware.
 pub(super) fn of_system(settings: &System) -> Found {
-    let wants = |name: &str| settings.resource_attributes.tells(name);
+    let wants = |name: &str| settings.resource_attributes.is_enabled(name);
     let release = read_to_string("/etc/os-release").unwrap_or_default();
     let processor = read_to_string("/proc/cpuinfo").unwrap_or_default();
     let of_release = |name: &str| field(&release, name, '=');
@@ -131,25 +132,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_are_read_as_sdks_do() {
+    fn env_attributes_are_parsed_like_the_sdks() {
         let found = of_variable("service.name=web, team=two%20words ,").unwrap();
         assert_eq!(
             found,
             [("service.name".to_owned(), "web".into()), ("team".to_owned(), "two words".into())]
         );
-        assert!(of_variable("a=1,b").unwrap_err().contains("\"b\" is no NAME=VALUE"));
+        assert!(of_variable("a=1,b").unwrap_err().contains("\"b\" is not a NAME=VALUE pair"));
         assert_eq!(of_variable("").unwrap(), []);
     }
 
     #[test]
-    fn a_name_with_a_domain_comes_from_the_hosts() {
+    fn fully_qualified_name_comes_from_hosts_file() {
         let hosts = "127.0.0.1 localhost\n10.0.0.1 web.shop.internal web # web.other\n";
         assert_eq!(qualified(hosts, "web").as_deref(), Some("web.shop.internal"));
         assert_eq!(qualified(hosts, "db"), None);
     }
 
     #[test]
-    fn the_system_tells_what_is_wanted() {
+    fn system_detector_returns_only_enabled_attributes() {
         let all = "resource_attributes { host.arch { enabled = true }\nos.type { enabled = false }\nhost.interface { enabled = true } }";
         let settings: System = syntax::decode_str(all, &syntax::Scope::new()).unwrap();
         let names: Vec<String> = of_system(&settings).into_iter().map(|(name, _)| name).collect();

@@ -53,7 +53,7 @@ fn shown(found: &Found) -> String {
 }
 
 #[tokio::test]
-async fn platforms_of_containers_tell_what_they_know() {
+async fn container_platform_detectors_return_attributes() {
     let url = cloud().await;
     let host = url.replace("http", "tcp");
     let api = Api::new(
@@ -103,7 +103,7 @@ async fn cloud() -> String {
 }
 
 #[tokio::test]
-async fn clouds_tell_what_they_know() {
+async fn cloud_detectors_return_attributes() {
     let url = cloud().await;
     for (detector, expected) in [
         (
@@ -128,7 +128,7 @@ async fn clouds_tell_what_they_know() {
 }
 
 #[tokio::test]
-async fn a_cloud_that_does_not_answer_shows() {
+async fn unreachable_metadata_service_degrades_health() {
     let source = "detectors = [\"ec2\", \"system\"]\noutput {}";
     let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
     let health = HealthCell::default();

@@ -96,12 +96,14 @@ impl Metrics {
         let help = "Global count of traces that were sampled or not";
         let decided = metrics.counters(&name("global_count_traces_sampled_total"), help, &["sampled"])?;
         Ok(Self {
-            waiting: metrics
-                .gauge(&name("sampling_traces_on_memory"), "Number of traces that wait for a decision")?,
+            waiting: metrics.gauge(
+                &name("sampling_traces_on_memory"),
+                "Number of traces waiting for a sampling decision",
+            )?,
             new: metrics.counter(&name("new_trace_id_received_total"), "Counts the arrival of new traces")?,
             early: metrics.counter(
                 &name("sampling_trace_dropped_too_early_total"),
-                "Count of traces that were decided about before the configured wait time",
+                "Count of traces that were decided before the configured wait time",
             )?,
             decided: ["false", "true"].map(|sampled| decided.with_label_values(&[sampled])),
             policies: metrics.counters(
@@ -173,7 +175,7 @@ impl Transform for TailSampling {
             let trace = Telemetry::of(Kind::Traces, part);
             // Spans that arrived while their trace was being decided follow that earlier decision.
             let before = self.state.lock().decision(&id);
-            let keeps = before.unwrap_or_else(|| !is_dropped && self.keeps(&trace));
+            let keeps = before.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
             self.metrics.decided[usize::from(keeps)].inc();
             let max = self.remembers(keeps);
             self.state.lock().decided[usize::from(keeps)].add(id, max);
@@ -291,7 +293,7 @@ impl TailSampling {
 
     /// Evaluates the policies and returns whether to keep the trace (`makeDecision` in
     /// `tailsamplingprocessor/processor.go`).
-    fn keeps(&self, trace: &Telemetry) -> bool {
+    fn should_sample(&self, trace: &Telemetry) -> bool {
         let about = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
         let mut best = Says::Nothing;
         for (name, policy) in &self.policies {

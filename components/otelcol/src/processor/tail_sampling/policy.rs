@@ -148,7 +148,7 @@ pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, Asked)>, Strin
     let compiled = |policy: &Policy| {
         let Policy { shared, and, not, drop, composite } = policy;
         let missing =
-            || format!("policy {:?}: type {:?} needs a block {}", shared.name, shared.kind, shared.kind);
+            || format!("policy {:?}: type {:?} requires a {} block", shared.name, shared.kind, shared.kind);
         let asked = match &*shared.kind {
             "and" => all(&and.as_ref().ok_or_else(missing)?.and_sub_policy).map(Asked::And),
             "drop" => all(&drop.as_ref().ok_or_else(missing)?.drop_sub_policy).map(Asked::Drop),
@@ -180,7 +180,7 @@ fn of_composite(composite: &Composite) -> Result<Asked, String> {
     let part = |name: &String| {
         let sub = subs.iter().find(|sub| sub.shared.name == *name);
         let sub =
-            sub.ok_or_else(|| format!("policy_order names {name:?}, which is no composite_sub_policy"))?;
+            sub.ok_or_else(|| format!("policy_order names {name:?}, which is not a composite_sub_policy"))?;
         let asked = match (&*sub.shared.kind, &sub.and) {
             ("and", Some(And { and_sub_policy })) => all(and_sub_policy).map(Asked::And)?,
             _ => simple(&sub.shared)?,
@@ -195,7 +195,7 @@ fn of_composite(composite: &Composite) -> Result<Asked, String> {
 
 fn simple(policy: &Shared) -> Result<Asked, String> {
     let name = &policy.name;
-    let missing = || format!("policy {name:?}: type {:?} needs a block {}", policy.kind, policy.kind);
+    let missing = || format!("policy {name:?}: type {:?} requires a {} block", policy.kind, policy.kind);
     Ok(match &*policy.kind {
         "always_sample" => Asked::Always,
         "latency" => Asked::Latency(policy.latency.clone().ok_or_else(missing)?),
@@ -243,7 +243,7 @@ fn simple(policy: &Shared) -> Result<Asked, String> {
         }
         other => {
             let nearest = syntax::nearest(TYPES.iter().map(|known| (other, *known)));
-            let all = || format!("there are {}", TYPES.join(", "));
+            let all = || format!("expected one of {}", TYPES.join(", "));
             return Err(format!("policy {name:?}: unknown type {other:?}; {}", nearest.unwrap_or_else(all)));
         }
     })

@@ -65,7 +65,7 @@ fn attribute(key: &str, value: Json) -> Json {
 }
 
 #[test]
-fn policies_decide_about_whole_traces() {
+fn policies_decide_for_whole_traces() {
     let spans = [
         span(1, 10, attribute("n", json!({"intValue": "5"}))),
         span(1, 900, json!({})),
@@ -124,7 +124,7 @@ fn policies_decide_about_whole_traces() {
     ] {
         let stage = Stage::new(&settings);
         stage.send(&spans);
-        assert_eq!(stage.kept(), Vec::<u8>::new(), "nothing goes on before its time");
+        assert_eq!(stage.kept(), Vec::<u8>::new(), "no span must be forwarded before the decision");
         stage.sampling.release(true, &stage.next);
         let kept = stage.kept();
         // Traces are decided in arbitrary order, so a rate limit may select different ones.
@@ -135,7 +135,7 @@ fn policies_decide_about_whole_traces() {
 }
 
 #[test]
-fn a_late_span_goes_the_way_of_its_trace() {
+fn late_span_follows_decision_for_its_trace() {
     let stage = Stage::new("policy {\nname = \"p\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n}");
     stage.send(&[span(1, 1, json!({})), span(1, 2, json!({})), span(2, 1, json!({}))]);
     stage.sampling.release(true, &stage.next);
@@ -145,7 +145,7 @@ fn a_late_span_goes_the_way_of_its_trace() {
 }
 
 #[test]
-fn too_many_traces_are_decided_about_early_and_too_large_ones_dropped() {
+fn limits_cause_early_decisions_and_drop_large_traces() {
     let all = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
     let stage = Stage::new(&format!("{all}\nnum_traces = 2\nmaximum_trace_size_bytes = 400"));
     stage.send(&[span(1, 1, json!({})), span(2, 1, json!({})), span(3, 1, json!({"name": "x".repeat(500)}))]);

@@ -74,7 +74,7 @@ syntax::text_enum! {
         /// A JSON object.
         Json = "json",
         /// An alias of `logfmt`, which `convert` writes.
-        Unsaid = "",
+        Empty = "",
     }
 }
 
@@ -119,7 +119,7 @@ impl Arguments {
                 && letters.all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
         };
         match self.extra_log_labels.keys().find(|name| !is_name(name)) {
-            Some(name) => Err(format!("extra_log_labels: {name:?} is no name of a label")),
+            Some(name) => Err(format!("extra_log_labels: {name:?} is not a valid label name")),
             None => self.sourcemaps.check(),
         }
     }
@@ -204,7 +204,7 @@ impl Push for Faro {
     }
 
     fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(answer(intake, request))
+        Box::pin(handle_request(intake, request))
     }
 
     fn tick(&self) {
@@ -217,12 +217,12 @@ impl Push for Faro {
     }
 }
 
-async fn answer(intake: Arc<Intake<Faro>>, request: Request<RequestBody>) -> Reply {
+async fn handle_request(intake: Arc<Intake<Faro>>, request: Request<RequestBody>) -> Reply {
     let current = intake.push.current.load_full();
     match request.uri().path() {
         "/-/ready" => return Response::new(Bytes::from_static(b"ready").into()),
         "/collect" => {}
-        _ => return text(StatusCode::NOT_FOUND, "the SDK's url must end in /collect"),
+        _ => return text(StatusCode::NOT_FOUND, "the SDK's URL must end in /collect"),
     }
     if request.method() == Method::OPTIONS {
         return current.cors.preflight(request.headers());
@@ -321,7 +321,7 @@ fn kept(headers: &HeaderMap) -> otlp::Named {
 
 fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Refusal> {
     let encoding = BodyEncoding::of(headers)
-        .map_err(|other| Refusal::Unsupported(format!("Content-Encoding {other:?} is not known")))?;
+        .map_err(|other| Refusal::Unsupported(format!("unsupported Content-Encoding {other:?}")))?;
     let body = encoding.unpack(body, max).map_err(|error| match error {
         UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
         other => Refusal::Malformed(other.to_string()),

@@ -83,9 +83,10 @@ pub struct Location {
 impl SourceMapsConfig {
     pub(super) fn check(&self) -> Result<(), String> {
         match self.location.iter().find(|location| location.at("").contains("{{")) {
-            Some(location) => {
-                Err(format!("location path {:?} has more than {{{{ .Release }}}} in it", location.path))
-            }
+            Some(location) => Err(format!(
+                "location path {:?} contains a template other than {{{{ .Release }}}}",
+                location.path
+            )),
             None => Ok(()),
         }
     }
@@ -193,7 +194,7 @@ impl SourceMaps {
             // Parsing a large map would block the runtime.
             Some((bytes, url)) => tokio::task::spawn_blocking(move || {
                 let map = SourceMap::from_slice(&bytes).inspect_err(|error| {
-                    tracing::debug!(%error, "a source map can't be read");
+                    tracing::debug!(%error, "failed to parse a source map");
                 });
                 Some((Arc::new(map.ok()?), url))
             })
@@ -315,7 +316,7 @@ impl SourceMaps {
         };
         self.downloads.with_label_values(&[&*self.origin(url), &*status]).inc();
         let answer =
-            answer.inspect_err(|error| tracing::debug!(%error, "a source map can't be fetched")).ok()?;
+            answer.inspect_err(|error| tracing::debug!(%error, "failed to download a source map")).ok()?;
         Some(answer.body.to_vec()).filter(|body| body.len() as u64 <= MAX_BYTES)
     }
 }
@@ -359,7 +360,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn maps_are_fetched_from_allowed_servers_only() {
+    fn maps_are_fetched_only_from_allowed_origins() {
         for (pattern, url, expected) in [
             ("*", "http://a/x.js", true),
             ("https://*.example.com", "https://cdn.example.com/x.js", true),

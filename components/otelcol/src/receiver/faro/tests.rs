@@ -52,7 +52,7 @@ const PAYLOAD: &str = r#"{
 }"#;
 
 #[tokio::test]
-async fn what_a_page_sends_becomes_lines_and_spans() {
+async fn payload_becomes_log_lines_and_spans() {
     let stage = Stage::new("", "extra_log_labels = {app = \"\", kind = \"\", app_name = \"\", team = \"a\"}");
     assert_eq!(stage.send(Request::post("/"), PAYLOAD).await.status(), 202);
     let lines = stage.lines.take();
@@ -70,7 +70,7 @@ async fn what_a_page_sends_becomes_lines_and_spans() {
 }
 
 #[tokio::test]
-async fn a_request_is_refused_if_nothing_of_it_finds_room() {
+async fn request_is_rejected_if_no_output_has_capacity() {
     use model::flow::Room::{Blocked, Free, Full};
     let logs = r#"{"logs": [{"message": "m"}]}"#;
     let traces = &format!("{{{}", &PAYLOAD[PAYLOAD.find("\"traces\"").unwrap()..]);
@@ -91,7 +91,7 @@ async fn a_request_is_refused_if_nothing_of_it_finds_room() {
 }
 
 #[tokio::test]
-async fn pages_are_let_in_by_key_origin_and_number() {
+async fn api_key_cors_and_rate_limit_are_enforced() {
     let stage = Stage::new(
         "api_key = \"k\"\ncors_allowed_origins = [\"https://shop.example\"]\nrate_limiting {\nrate = 0.001\nburst_size = 1\n}",
         "log_format = \"json\"",
@@ -116,7 +116,7 @@ async fn pages_are_let_in_by_key_origin_and_number() {
 }
 
 #[tokio::test]
-async fn errors_are_shown_where_they_are_in_the_source_code() {
+async fn stack_frames_are_resolved_with_source_maps() {
     // Line 1, column 4 maps to line 3, column 2 of `app.ts`.
     let map = r#"{"version": 3, "sources": ["src/app.ts"], "names": ["total"], "mappings": "IAEEA"}"#;
     let server = Server::start(move |request| match request.uri().path() {
@@ -138,11 +138,11 @@ async fn errors_are_shown_where_they_are_in_the_source_code() {
         let place = server.url("/js/src/app.ts:3:2");
         assert!(line.contains(&format!(r#"stacktrace="Error: no\n  at total ({place})""#)), "{line}");
     }
-    assert_eq!(server.take().len(), 2, "the map is kept");
+    assert_eq!(server.take().len(), 2, "the source map must be cached");
 }
 
 #[test]
-fn nulls_and_half_of_a_character_cost_no_request() {
+fn nulls_and_truncated_characters_are_tolerated() {
     let json = br#"{"logs": [{"message": "cut \ud83d", "context": {"a": null}}],
         "measurements": [{"values": {"lcp": null, "cls": 1}}]}"#;
     let payload = Payload::read(json).unwrap();
@@ -172,7 +172,7 @@ async fn requests_that_expand_too_much_are_rejected() {
 }
 
 #[test]
-fn a_repeated_field_keeps_its_position_and_takes_the_last_value() {
+fn duplicate_field_keeps_position_and_takes_last_value() {
     let json = br#"{"logs": null, "measurements": [{"values": {"kind": 1, "app_name": 2}}],
         "meta": {"app": {"name": "shop"}}}"#;
     let line = Payload::read(json).unwrap().lines().next().unwrap().logfmt();

@@ -22,7 +22,7 @@ fn few(count: usize) -> Result<()> {
 const MAX_LOG_FIELDS: usize = 10 * MAX_PER_SPAN;
 
 fn refused(Malformed: Malformed) -> Refusal {
-    Refusal::Malformed("it is no batch of Jaeger's spans as Thrift".to_owned())
+    Refusal::Malformed("the body is not a Thrift-encoded Jaeger batch".to_owned())
 }
 
 /// Decodes a batch that was sent over HTTP.
@@ -38,7 +38,7 @@ pub(in crate::receiver) fn call(
     let mut reader = Reader::new(protocol, datagram);
     let name = reader.call().map_err(refused)?;
     if name != "emitBatch" {
-        return Err(Refusal::Malformed(format!("the call {name:?} is not known")));
+        return Err(Refusal::Malformed(format!("unknown Thrift method {name:?}")));
     }
     let mut made = None;
     let mut arguments = |reader: &mut Reader<'_>, number, kind| match (number, kind) {

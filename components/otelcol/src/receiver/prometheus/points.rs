@@ -114,7 +114,7 @@ impl<'a> Point<'a> {
         for span in positive_spans.iter() {
             bucket += usize::try_from(span.offset).unwrap_or(0);
             for count in counted.by_ref().take(span.length as usize) {
-                // The last bucket (`+Inf`) has no entry in `found`.
+                // The last bucket (`+Inf`) has no entry in `bucket_counts`.
                 found.get_mut(bucket).into_iter().for_each(|known| *known = *count);
                 bucket += 1;
             }

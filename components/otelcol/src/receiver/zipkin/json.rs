@@ -61,7 +61,7 @@ fn read(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
     let mut spans = Spans::new(body.len());
     let mut reader = serde_json::Deserializer::from_slice(body);
     let read = reader.deserialize_seq(Each { spans: &mut spans, parses }).and_then(|()| reader.end());
-    read.map_err(|error| Refusal::Malformed(format!("it is no list of Zipkin's spans: {error}")))?;
+    read.map_err(|error| Refusal::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
     Ok(spans.finish())
 }
 
@@ -90,7 +90,7 @@ fn add(spans: &mut Spans, given: Given<'_>, parses: bool) -> Result<(), String> 
         let is_one =
             (1..=digits).contains(&text.len()) && text.bytes().all(|digit| digit.is_ascii_hexdigit());
         let id = u128::from_str_radix(text, 16).ok().filter(|id| is_one && *id != 0);
-        id.ok_or_else(|| format!("{text:?} is no ID"))
+        id.ok_or_else(|| format!("{text:?} is not a valid ID"))
     };
     let micros = |time: Option<i64>| (time.unwrap_or(0).max(0) as u64).saturating_mul(1000);
     let events = given.annotations.map(|few| few.0).unwrap_or_default();
@@ -130,7 +130,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Few<T> {
             type Value = Few<T>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a list of up to {MOST}")
+                write!(f, "a list of up to {MOST} elements")
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Few<T>, A::Error> {
@@ -158,7 +158,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
             type Value = Tags<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "up to {MOST} tags with texts")
+                write!(f, "up to {MOST} tags with string values")
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tags<'de>, A::Error> {

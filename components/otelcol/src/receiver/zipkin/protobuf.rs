@@ -34,7 +34,9 @@ fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refus
         ..Span::default()
     };
     if span.trace == 0 || span.id == 0 {
-        return Err(Refusal::Malformed("it is no list of Zipkin's spans, or one has no ID".to_owned()));
+        return Err(Refusal::Malformed(
+            "the body is not a list of Zipkin spans, or a span has no ID".to_owned(),
+        ));
     }
     let is_within_limit = |span: &Span<'_>| span.events.len().max(span.attributes.len()) <= MAX_PER_SPAN;
     given.each(&mut |number, value| {

@@ -115,7 +115,7 @@ impl<'a> Assembly<'a> {
         starts
     }
 
-    /// Builds the batch of one source, and fills `kept` with the accepted rows.
+    /// Builds the batch of one source, and collects the accepted rows.
     fn batch(
         &self,
         source: u8,
@@ -179,7 +179,7 @@ impl<'a> Assembly<'a> {
         };
         let reason = || {
             format!(
-                "a series has several values at one time, of which the first is taken: {}",
+                "series has multiple values for one timestamp; only the first is kept: {}",
                 series().unwrap_or_default()
             )
         };
@@ -220,7 +220,10 @@ impl<'a> Assembly<'a> {
             };
             building.row_labels += labels.len() * count;
             if building.row_labels > MAX_ROW_LABELS {
-                return Err(Malformed("the samples of the request have more than 8388608 labels together; send several requests").into());
+                return Err(Malformed(
+                    "the samples of the request have more than 8388608 labels in total; split the request",
+                )
+                .into());
             }
             for row in of_series {
                 // Cannot fail: the number of labels was checked.
@@ -304,11 +307,11 @@ impl<'a> Assembly<'a> {
             building.row_labels += labels.len();
             if building.row_labels > MAX_ROW_LABELS {
                 return Err(
-                    Malformed("the exemplars' series have too many labels; send several requests").into()
+                    Malformed("the series of the exemplars have too many labels; split the request").into()
                 );
             }
             let (layout, rows) = by_source.entry(series(group[0].0).source).or_default();
-            // Cannot fail: `look_at` has checked the number of labels.
+            // Cannot fail: the number of labels was checked.
             if layout.push_with(labels.iter().copied(), building.metadata.as_ref()).is_ok() {
                 let row = rows.last().map_or(0, |(last, _)| last + 1);
                 rows.extend(group.iter().map(|(_, exemplar)| (row, exemplar.clone())));

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_is_kept_from_its_second_sight_on() {
+    fn chunk_is_cached_on_second_occurrence() {
         let known = KnownChunks::new();
         let key = 7 << 64;
         let chunks: Vec<_> = (0..4).map(|_| ask(&known, key)).collect();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_come_for_long_is_forgotten() {
+    fn idle_chunks_are_evicted() {
         let known = KnownChunks::new();
         for _ in 0..3 {
             ask(&known, 7 << 64);
@@ -265,14 +265,14 @@ mod tests {
         for _ in 0..IDLE_TICKS - 1 {
             known.tick();
         }
-        assert!(known.stats().bytes > 0, "it came in between");
+        assert!(known.stats().bytes > 0, "a lookup resets the idle time");
         known.tick();
         assert_eq!(known.stats().bytes, 0);
         assert!(known.of(3).source.layouts.is_empty());
     }
 
     #[test]
-    fn edges_that_never_come_again_do_not_pile_up() {
+    fn one_off_chunks_do_not_accumulate() {
         let known = KnownChunks::new();
         for key in 0..3 * MAX_SEEN as u128 {
             ask(&known, key << 64);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_cut_in_another_place_the_chunks_are_known_again() {
+    fn chunk_boundaries_realign_after_shift() {
         let identity = Identity::random();
         let series = |n: u32| Series {
             key: identity.of(&n.to_le_bytes()),

@@ -23,7 +23,7 @@ pub(super) struct Timed {
 }
 
 impl Timed {
-    /// Adds a row to the current series, unless the histogram is invalid or later than `newest`. A staleness
+    /// Adds a row to the current series, unless the histogram is invalid or too far in the future. A staleness
     /// marker becomes a float sample.
     pub fn push(self, newest: i64, into: &mut Parsed, refusals: &mut Refusals) -> Result<(), Malformed> {
         let histogram = match self.histogram {

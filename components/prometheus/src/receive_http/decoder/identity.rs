@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn series_of_a_target_go_one_way_and_others_by_their_metric() {
+    fn series_are_routed_by_target_or_metric_name() {
         assert_eq!(place("j", "i:1", "a").source(), place("j", "i:1", "b").source());
         let targets: Vec<String> = (0..1000).map(|n| format!("10.0.{}.{}:9100", n / 256, n % 256)).collect();
         let ways = targets
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_place_is_recognised_and_no_other_taken_for_it() {
+    fn cached_route_matches_computed_route() {
         let mut last = LastPlace::default();
         for next in [
             place("j", "i", "a"),
@@ -118,19 +118,19 @@ mod tests {
     }
 
     #[test]
-    fn the_way_is_the_same_in_every_version() {
+    fn routing_is_stable_across_versions() {
         // A fixed test vector: after an upgrade, data on disk must be routed like new data.
         assert_eq!([place("node", "10.0.0.1:9100", "up").source(), place("", "", "up").source()], [60, 1]);
     }
 
     #[test]
-    fn sequences_differ_by_order_and_by_parts() {
+    fn sequence_hash_depends_on_order_and_elements() {
         let identity = Identity::random();
         let (a, b) = (identity.of(b"a"), identity.of(b"b"));
         let sequence = |parts: &[u128]| parts.iter().fold(0, |hash, part| identity.then(hash, *part));
         assert_ne!(sequence(&[a, b]), sequence(&[b, a]));
         assert_ne!(sequence(&[a]), sequence(&[a, b]));
         assert_eq!(identity.of(b"a"), a);
-        assert_ne!(Identity::random().of(b"a"), a, "nobody can foresee it");
+        assert_ne!(Identity::random().of(b"a"), a, "the hash is randomly keyed");
     }
 }

@@ -123,19 +123,19 @@ fn checked(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
     let mut labels: Vec<(&str, &str)> = Vec::with_capacity(pairs.len());
     for pair in &pairs {
         let (Ok(name), Ok(value)) = (std::str::from_utf8(pair.0), std::str::from_utf8(pair.1)) else {
-            return Err(format!("labels are not UTF-8: {}", shown(&pairs)));
+            return Err(format!("labels are not valid UTF-8: {}", shown(&pairs)));
         };
         labels.push((name, value));
     }
     if let Some(twice) = labels.windows(2).find(|two| two[0].0 == two[1].0) {
-        return Err(format!("label {:?} comes twice in {}", twice[0].0, shown(&pairs)));
+        return Err(format!("duplicate label {:?} in {}", twice[0].0, shown(&pairs)));
     }
     if labels.first().is_some_and(|(name, _)| name.is_empty()) {
-        return Err(format!("a label has no name in {}", shown(&pairs)));
+        return Err(format!("empty label name in {}", shown(&pairs)));
     }
     labels.retain(|(_, value)| !value.is_empty());
     if !labels.iter().any(|(name, _)| *name == METRIC_NAME) {
-        return Err(format!("there is no metric name in {}", shown(&pairs)));
+        return Err(format!("missing metric name in {}", shown(&pairs)));
     }
     Ok(labels)
 }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_sorted_and_empty_ones_left_out() {
+    fn labels_are_sorted_and_empty_values_dropped() {
         assert_eq!(
             check(&[("b", "2"), ("__name__", "m"), ("c", ""), ("a", "1")]).unwrap(),
             [("__name__", "m"), ("a", "1"), ("b", "2")]
@@ -200,13 +200,13 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_no_series_can_have_are_refused_with_the_reason() {
+    fn invalid_labels_are_rejected_with_reason() {
         for (labels, reason) in [
-            (&[("a", "1")][..], "no metric name"),
-            (&[("__name__", "")], "no metric name"),
-            (&[], "no metric name"),
-            (&[("__name__", "m"), ("", "1")], "no name"),
-            (&[("__name__", "m"), ("a", "1"), ("a", "")], "\"a\" comes twice"),
+            (&[("a", "1")][..], "missing metric name"),
+            (&[("__name__", "")], "missing metric name"),
+            (&[], "missing metric name"),
+            (&[("__name__", "m"), ("", "1")], "empty label name"),
+            (&[("__name__", "m"), ("a", "1"), ("a", "")], "duplicate label \"a\""),
         ] {
             let error = check(labels).unwrap_err();
             assert!(error.contains(reason), "{labels:?}: {error}");
@@ -219,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_short_however_long_the_labels_are() {
+    fn errors_truncate_long_labels() {
         let value = "v".repeat(1 << 20);
         let error = check(&[("a", &value), ("b", &value), ("c", &value)]).unwrap_err();
         assert!(error.len() < 1000 && error.contains('…'), "{} bytes", error.len());
     }
 
     #[test]
-    fn families_lose_the_suffixes_of_their_type_only() {
+    fn family_name_strips_only_suffixes_of_its_type() {
         assert_eq!(family("http_seconds_bucket", MetricType::Histogram), "http_seconds");
         assert_eq!(family("http_seconds", MetricType::Histogram), "http_seconds");
         assert_eq!(family("rpc_sum", MetricType::Summary), "rpc");

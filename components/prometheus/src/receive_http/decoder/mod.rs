@@ -75,13 +75,13 @@ pub struct Rejected(pub String);
 
 impl From<Malformed> for Rejected {
     fn from(malformed: Malformed) -> Self {
-        Self(format!("not a remote write request: {malformed}"))
+        Self(format!("invalid remote write request: {malformed}"))
     }
 }
 
 impl From<DecodeError> for Rejected {
     fn from(error: DecodeError) -> Self {
-        Self(format!("the body can't be unpacked: {error}"))
+        Self(format!("failed to decompress the body: {error}"))
     }
 }
 
@@ -270,7 +270,7 @@ impl RequestDecoder {
 
 /// Decompresses a Snappy block and returns its length. The declared length is checked before allocating.
 fn unpack_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
-    let corrupt = |error: snap::Error| Rejected(format!("the body is no snappy block: {error}"));
+    let corrupt = |error: snap::Error| Rejected(format!("invalid snappy block: {error}"));
     let declared = snap::raw::decompress_len(body).map_err(corrupt)?;
     if declared > MAX_REQUEST {
         return Err(Rejected(format!(

@@ -91,9 +91,7 @@ impl Parsed {
     #[inline]
     pub fn push_row(&mut self, value: f64, timestamp: i64) -> Result<u32, Malformed> {
         if self.rows.len() >= MAX_ROWS {
-            return Err(Malformed(
-                "there are more than 1048576 samples in the request; send several requests",
-            ));
+            return Err(Malformed("the request has more than 1048576 samples; split the request"));
         }
         let row = self.rows.len() as u32;
         self.rows.push(Row { value, timestamp, series: self.series.len() as u32 });
@@ -104,9 +102,7 @@ impl Parsed {
     #[inline]
     pub fn push_series(&mut self, series: Series) -> Result<(), Malformed> {
         if self.series.len() >= MAX_SERIES {
-            return Err(Malformed(
-                "there are more than 1048576 series in the request; send several requests",
-            ));
+            return Err(Malformed("the request has more than 1048576 series; split the request"));
         }
         self.series.push(series);
         Ok(())
@@ -130,7 +126,7 @@ impl Parsed {
         self.detail_bytes += bytes;
         if self.detail_bytes > MAX_DETAIL_BYTES {
             return Err(Malformed(
-                "the histograms and exemplars of the request take more than 64 MiB; send several requests",
+                "the histograms and exemplars of the request exceed 64 MiB; split the request",
             ));
         }
         Ok(())

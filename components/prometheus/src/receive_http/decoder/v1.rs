@@ -10,7 +10,7 @@ use proto::wire::{Malformed, Reader, Value};
 
 const LABEL: u8 = 0x0a;
 
-/// Parses a request. `newest` is the latest accepted timestamp, in milliseconds.
+/// Parses a request. Samples after the maximum timestamp, in milliseconds, are rejected.
 ///
 /// # Errors
 /// [`Malformed`] if the message is invalid, which rejects the whole request.
@@ -102,7 +102,7 @@ fn scattered_key(message: Reader<'_>, identity: &Identity) -> Result<u128, Malfo
     Ok(identity.of(&all))
 }
 
-/// Calls `take` with the name and value of each label of a `TimeSeries` or `Exemplar`, in wire order.
+/// Visits the name and value of each label of a `TimeSeries` or `Exemplar`, in wire order.
 pub(super) fn each_label<'a>(
     mut message: Reader<'a>,
     mut take: impl FnMut(&'a [u8], &'a [u8]),

@@ -49,9 +49,7 @@ fn symbols(request: &[u8], identity: &Identity, into: &mut Parsed) -> Result<(),
     while let Some((number, value)) = reader.field()? {
         if number == 4 {
             if into.symbols.len() >= MAX_SYMBOLS {
-                return Err(Malformed(
-                    "there are more than 1048576 symbols in the request; send several requests",
-                ));
+                return Err(Malformed("the request has more than 1048576 symbols; split the request"));
             }
             let text = value.bytes()?;
             let (from, to) = (text.position() as u32, text.end() as u32);
@@ -209,7 +207,7 @@ fn identify<'a>(
         }
     })?;
     if !even {
-        wrong.get_or_insert_with(|| "there is a label without a value".to_owned());
+        wrong.get_or_insert_with(|| "a label has no value".to_owned());
     }
     let (Some(help), Some(unit)) = (at(symbols, u64::from(said.help)), at(symbols, u64::from(said.unit)))
     else {
@@ -231,7 +229,7 @@ fn at(symbols: &[Symbol], number: u64) -> Option<&Symbol> {
     symbols.get(usize::try_from(number).ok()?)
 }
 
-/// Calls `take` with the references of every label of a `TimeSeries` or `Exemplar`; false if the last one has
+/// Visits the references of every label of a `TimeSeries` or `Exemplar`; false if the last one has
 /// no value.
 pub(super) fn each_label(message: Reader<'_>, take: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
     References::Fields(message).each(take)

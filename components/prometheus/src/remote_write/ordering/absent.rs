@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restart_does_not_restart_the_timeout_of_an_absent_node() {
+    fn restart_keeps_timeout_of_absent_node() {
         let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
         let nodes = [("gone".to_owned(), Some(Duration::from_secs(600))), ("member".to_owned(), None)];
         save(directory.path(), &nodes.into()).unwrap();

@@ -138,7 +138,7 @@ async fn until(mut condition: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(Duration::from_secs(120), poll).await.expect("the condition holds in time");
+    timeout(Duration::from_secs(120), poll).await.expect("timed out waiting for the condition");
 }
 
 /// Returns when node `number` has recorded that `peer` may have a backlog.
@@ -148,7 +148,7 @@ async fn until_awaited(nodes: &Nodes, number: u8, peer: &str) {
 }
 
 #[tokio::test]
-async fn a_target_that_moves_back_and_forth_during_an_outage_arrives_in_order() {
+async fn target_moving_during_outage_arrives_in_order() {
     // The timeout is short, and does not run during the outage.
     let nodes = Nodes::new(Duration::from_secs(10));
     let a = nodes.start(1, &[], false).await;
@@ -165,7 +165,7 @@ async fn a_target_that_moves_back_and_forth_during_an_outage_arrives_in_order() 
 }
 
 #[tokio::test]
-async fn the_backlog_of_a_node_that_crashes_and_returns_arrives_first() {
+async fn backlog_of_restarted_node_arrives_first() {
     let nodes = Nodes::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;
@@ -194,7 +194,7 @@ async fn fresh_samples_are_sent_if_a_lost_node_does_not_return() {
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
+async fn node_leaving_with_disk_backlog_is_awaited() {
     let nodes = Nodes::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;
@@ -213,7 +213,7 @@ async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
 }
 
 #[tokio::test]
-async fn after_a_restart_of_all_nodes_the_first_waits_for_its_previous_peers() {
+async fn first_node_after_full_restart_waits_for_previous_peers() {
     let nodes = Nodes::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], false).await;
@@ -231,7 +231,7 @@ async fn after_a_restart_of_all_nodes_the_first_waits_for_its_previous_peers() {
 }
 
 #[tokio::test]
-async fn a_reload_keeps_the_holds_of_targets_with_and_without_samples() {
+async fn reload_keeps_holds_with_and_without_samples() {
     for before_reload in [&[2][..], &[]] {
         let nodes = Nodes::new(FOREVER);
         let a = nodes.start(1, &[], false).await;

@@ -299,7 +299,7 @@ impl Router {
         self.send(member, Message::Event(self.name.clone(), event))
     }
 
-    /// Waits for capacity. A message for a member that has left is dropped, which also answers it.
+    /// Waits for capacity. A message for a member that has left is dropped, which closes its reply channel.
     fn send(&self, member: u64, message: Message) -> impl Future<Output = ()> + use<> {
         let messages = self.shared.routes.lock().members.get(&member).map(|(to, _)| to.messages.clone());
         async move {

@@ -1,4 +1,4 @@
-//! Binds natural claims to the claims that the cluster uses. Every node has a registry, and the answers of
+//! Binds natural claims to the claims that the cluster uses. Every node has a registry, and the results of
 //! the coordinator's registry are authoritative.
 
 use std::collections::{BTreeSet, HashMap};
@@ -28,7 +28,7 @@ pub(super) struct Claim {
 /// A natural claim together with the claim that is used for it.
 pub(super) type Bound<'a> = (&'a Claim, &'a Claim);
 
-/// Whether one node cannot use both. A claim has one user, and an engine tells its targets apart by key.
+/// Whether one node cannot use both. A claim has one user, and an engine distinguishes its targets by key.
 pub(super) fn conflict((natural, claim): Bound<'_>, (other_natural, other): Bound<'_>) -> bool {
     natural != other_natural
         && claim.key == other.key
@@ -85,7 +85,7 @@ impl Registry {
         valid.map(|bound| bound.claim.clone()).or_else(|| self.inherit(query))
     }
 
-    /// Answers a query, and binds the answer so that later queries get the same one.
+    /// Resolves a query, and binds the result so that later queries get the same one.
     pub(super) fn resolve(&mut self, query: &Query, now: Instant) -> Claim {
         let claim = self.lookup(query).unwrap_or_else(|| self.unused(query));
         let known = self.bindings.get(&query.natural);
@@ -206,7 +206,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_changed_target_inherits_the_claim_of_its_series() {
+    fn changed_target_inherits_claim_of_its_series() {
         let changes = [("label", query("b", 1, 1)), ("params", query("a", 2, 1)), ("path", query("a", 2, 2))];
         for (change, changed) in changes.into_iter().chain([("label and params", query("b", 2, 1))]) {
             let claim = with(&[query("a", 1, 1)]).resolve(&changed, Instant::now());
@@ -240,7 +240,7 @@ pub(super) mod tests {
         assert_eq!(registry.resolve(&older, now), claim("a", 1));
         let replaced = registry.resolve(&Query { rivals: vec![claim("a", 2)], ..newer.clone() }, now);
         assert_ne!(replaced, claim("a", 1));
-        assert_eq!(registry.resolve(&newer, now), replaced, "every node gets the same answer");
+        assert_eq!(registry.resolve(&newer, now), replaced, "every node gets the same claim");
     }
 
     #[test]

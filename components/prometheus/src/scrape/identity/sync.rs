@@ -1,4 +1,4 @@
-//! Keeps this node's claims equal to the coordinator's, and answers peers when this node is the coordinator.
+//! Keeps this node's claims equal to the coordinator's, and responds to peers when this node is the coordinator.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -174,7 +174,7 @@ pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>
             table.lock().set_natural_only(natural_only);
             tracing::info!(
                 enabled = !natural_only,
-                "claim inheritance changed with the releases of the peers"
+                "claim inheritance changed because of the peers' versions"
             );
         }
         if supported.len() == owners.len() {

@@ -164,7 +164,7 @@ impl Table {
         due.filter_map(|id| Some((*id, self.query(*id)?))).take(limit).collect()
     }
 
-    /// Applies the answers to queries. Returns how many targets changed a claim that they were using.
+    /// Applies the results of queries. Returns how many targets changed a claim that they were using.
     pub(super) fn apply(&mut self, answers: Vec<(EntryId, Claim)>, confirmed: bool) -> usize {
         if self.natural_only {
             return 0;
@@ -186,7 +186,7 @@ impl Table {
         replaced
     }
 
-    /// Answers queries as the coordinator.
+    /// Resolves queries as the coordinator.
     pub(super) fn resolve(&mut self, queries: &[Query], now: Instant) -> Vec<Claim> {
         if self.natural_only {
             return queries.iter().map(|query| query.natural.clone()).collect();
@@ -329,7 +329,7 @@ mod tests {
         table
     }
 
-    /// Exchanges queries until none is left; without a coordinator the node answers them itself.
+    /// Exchanges queries until none is left; without a coordinator the node resolves them itself.
     fn settle(table: &mut Table, mut coordinator: Option<&mut Table>) {
         let now = Instant::now() + MOVE_WINDOW;
         for _ in 0..4 {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_target_is_pending_and_a_changed_one_keeps_its_claim_at_once() {
+    fn new_target_is_pending_and_changed_one_keeps_claim() {
         let mut table = node("a", &[hint(1, 7)]);
         assert_eq!(table.assignment(1).pending, [1].into());
         settle(&mut table, None);
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_target_keeps_its_claim_if_the_destination_is_updated_first() {
+    fn moved_target_keeps_claim_if_destination_updates_first() {
         let mut table = node("a", &[hint(1, 7)]);
         settle(&mut table, None);
         let now = Instant::now();
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reused_url_does_not_displace_the_target_that_inherited_its_key() {
+    fn reused_url_does_not_displace_inheriting_target() {
         let mut table = node("a", &[hint(1, 7)]);
         settle(&mut table, None);
         table.assign(1, &[hint(2, 7)], Instant::now());
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn only_natural_claims_are_used_with_a_peer_of_an_older_release() {
+    fn older_peer_restricts_table_to_natural_claims() {
         let mut table = node("a", &[hint(1, 7)]);
         settle(&mut table, None);
         table.assign(1, &[hint(2, 7)], Instant::now());

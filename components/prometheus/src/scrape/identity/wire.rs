@@ -130,7 +130,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_decode_to_no_more_than_they_hold(bytes in prop::collection::vec(0..3_u8, 0..200)) {
+        fn decoded_size_is_bounded_by_input_size(bytes in prop::collection::vec(0..3_u8, 0..200)) {
             prop_assert!(decode_queries(&bytes).is_none_or(|queries| queries.len() * 41 <= bytes.len()));
             prop_assert!(decode_claims(&bytes).is_none_or(|claims| claims.len() * 12 <= bytes.len()));
             prop_assert_eq!(decode_digest(&bytes), None);

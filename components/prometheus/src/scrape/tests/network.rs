@@ -43,7 +43,7 @@ impl MockTarget {
 }
 
 #[tokio::test]
-async fn a_handover_waits_for_a_scrape_that_outlasts_the_handover_timeout() {
+async fn handover_waits_for_scrape_beyond_handover_timeout() {
     let network = Network::new();
     let (target, address) = MockTarget::start(2 * cluster::HANDOVER_TIMEOUT).await;
     let start = |name, last, peers: &[&str]| {
@@ -65,7 +65,7 @@ async fn a_handover_waits_for_a_scrape_that_outlasts_the_handover_timeout() {
 }
 
 #[tokio::test]
-async fn failures_during_a_partition_are_dropped_and_later_ones_are_written() {
+async fn partition_failures_are_dropped_and_later_ones_written() {
     let network = Network::new();
     let (target, address) = MockTarget::start(Duration::ZERO).await;
     let (a, by_a, _a) = node(&network, "a", 1, &[], &address).await;

@@ -28,7 +28,7 @@ fn order_on(node: &Cluster) -> (Arc<HandoverOrder>, Collected) {
 }
 
 #[tokio::test]
-async fn a_target_without_an_owner_is_paused_before_its_first_scrape() {
+async fn unowned_target_is_paused_before_first_scrape() {
     let network = Network::new();
     let [a] = nodes(&network).await;
     let (to, queue) = (MetricsReceiver::new("to"), Collected::default());
@@ -42,7 +42,7 @@ async fn a_target_without_an_owner_is_paused_before_its_first_scrape() {
 }
 
 #[tokio::test]
-async fn a_previous_owner_of_this_version_leaves_the_ordering_to_the_endpoints() {
+async fn current_version_owner_defers_ordering_to_endpoints() {
     let network = Network::new();
     let [a, b] = nodes(&network).await;
     let ((_of_a, queue_a), (of_b, queue_b)) = (order_on(&a), order_on(&b));
@@ -52,7 +52,7 @@ async fn a_previous_owner_of_this_version_leaves_the_ordering_to_the_endpoints()
 }
 
 #[tokio::test]
-async fn a_new_owner_of_an_earlier_release_gets_the_state_of_each_key() {
+async fn older_release_owner_gets_state_of_each_key() {
     let network = Network::new();
     let [a] = nodes(&network).await;
     let (order, queue) = order_on(&a);
@@ -65,7 +65,7 @@ async fn a_new_owner_of_an_earlier_release_gets_the_state_of_each_key() {
 }
 
 #[tokio::test]
-async fn a_key_stays_paused_until_all_owners_of_an_earlier_release_have_delivered() {
+async fn key_stays_paused_until_older_owners_have_delivered() {
     let network = Network::new();
     let [a, b, c] = nodes(&network).await;
     // Node a has delivered both keys, and waits for node b for the second.
@@ -87,7 +87,7 @@ async fn a_key_stays_paused_until_all_owners_of_an_earlier_release_have_delivere
 
 /// There are more keys than fit into one request, and the previous owner confirms none, as one that leaves.
 #[tokio::test]
-async fn a_previous_owner_is_polled_for_every_key() {
+async fn previous_owner_is_polled_for_every_key() {
     const KEYS: u64 = 5_000;
     let network = Network::new();
     let [a, b] = nodes(&network).await;

@@ -85,7 +85,7 @@ fn of_copy(collected: &[&Collected], copy: Option<&str>) -> (Vec<i64>, Vec<i64>)
 }
 
 #[tokio::test]
-async fn a_block_that_is_removed_node_by_node_ends_its_series_with_the_last() {
+async fn series_go_stale_when_last_node_removes_component() {
     let network = Network::new();
     let address = target("m 1\n").await;
     let a = Node::start(&network, "a", 1, &[], &address);
@@ -103,8 +103,8 @@ async fn a_block_that_is_removed_node_by_node_ends_its_series_with_the_last() {
     until(|| of_m(&[&last.collected]).0.iter().filter(|at| **at > before).count() > 3).await;
     let of_both = [&of_first, &last.collected.clone()];
     let (samples, ends) = of_m(&of_both);
-    assert_eq!(ends, [0; 0], "while one node has the block, nothing ends");
-    assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot once: {samples:?}");
+    assert_eq!(ends, [0; 0], "no stale markers while a node has the component");
+    assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot is scraped once: {samples:?}");
 
     let (_, of_last) = last.remove().await;
     let (samples, ends) = of_m(&[&of_first, &of_last]);
@@ -112,7 +112,7 @@ async fn a_block_that_is_removed_node_by_node_ends_its_series_with_the_last() {
 }
 
 #[tokio::test]
-async fn a_copy_that_a_lower_factor_takes_away_goes_on_where_it_is_still_wanted() {
+async fn replica_removed_on_one_node_continues_on_others() {
     let clustering =
         |factor: u32| format!("clustering {{\n\tenabled = true\n\treplication_factor = {factor}\n}}");
     let network = Network::new();
@@ -132,6 +132,6 @@ async fn a_copy_that_a_lower_factor_takes_away_goes_on_where_it_is_still_wanted(
     tokio::time::sleep(Duration::from_secs(1)).await;
     let all: Vec<&Collected> = nodes.iter().chain([&first]).map(|node| &node.collected).collect();
     let (samples, ends) = of_copy(&all, Some("r1"));
-    assert_eq!(ends, [0; 0], "while one node wants the copy, nothing of it ends");
-    assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot once: {samples:?}");
+    assert_eq!(ends, [0; 0], "no stale markers while a node has the replica");
+    assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot is scraped once: {samples:?}");
 }

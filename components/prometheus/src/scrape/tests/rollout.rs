@@ -224,7 +224,7 @@ async fn targets_that_move_between_components_continue_their_series() {
 }
 
 #[tokio::test]
-async fn nodes_that_start_with_the_new_configuration_continue_the_series() {
+async fn nodes_started_with_new_config_continue_series() {
     let mut nodes = Nodes::start(2, BEFORE).await;
     let claims = nodes.claims(TARGETS).await;
     for _ in 0..3 {
@@ -239,7 +239,7 @@ async fn nodes_that_start_with_the_new_configuration_continue_the_series() {
 }
 
 #[tokio::test]
-async fn an_additional_component_with_the_same_targets_gets_its_own_claims() {
+async fn additional_component_with_same_targets_gets_own_claims() {
     let mut nodes = Nodes::start(2, BEFORE).await;
     let claims = nodes.claims(TARGETS).await;
     for node in 0..2 {
@@ -249,7 +249,7 @@ async fn an_additional_component_with_the_same_targets_gets_its_own_claims() {
 }
 
 #[tokio::test]
-async fn the_series_of_a_renamed_component_end_when_it_is_removed() {
+async fn renamed_component_series_go_stale_on_removal() {
     let mut nodes = Nodes::start(1, BEFORE).await;
     nodes.load(0, &[("b", 0..TARGETS, "")]);
     nodes.scrapes(2).await;
@@ -258,7 +258,7 @@ async fn the_series_of_a_renamed_component_end_when_it_is_removed() {
 }
 
 #[tokio::test]
-async fn a_clustered_scrape_of_a_host_specific_exporter_is_reported() {
+async fn clustered_scrape_of_host_exporter_is_reported() {
     let cluster = cluster_node(&Network::new(), "a", 1, &[]);
     let own = SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
     let services = Services::default().with(cluster).with(own);

@@ -14,11 +14,11 @@ use crate::Api;
 const ASKED_AT_ONCE: usize = 16;
 /// The timeout for one node.
 const PATIENCE_FOR_ONE: Duration = Duration::from_secs(2);
-/// The timeout for all nodes. It is below the CLI's timeout of 5 s (`cli::cluster::ask`).
+/// The timeout for all nodes. It is below the CLI's timeout of 5 s (`cli::cluster::client`).
 pub const PATIENCE: Duration = Duration::from_secs(4);
 
 /// The prefix of a warning about a node.
-pub(crate) const PARTIAL: &str = "partial answer: ";
+pub(crate) const PARTIAL: &str = "partial response: ";
 
 /// The responses by node, and a warning for each missing one.
 type Answers<T> = (Vec<(String, T)>, Vec<String>);
@@ -48,7 +48,7 @@ fn read<T: DeserializeOwned>(raw: Vec<(String, Result<Bytes, String>)>, what: &s
     for (node, answer) in raw {
         match answer.and_then(|answer| serde_json::from_slice(&answer).map_err(|error| error.to_string())) {
             Ok(answer) => answers.push((node, answer)),
-            Err(error) => warnings.push(format!("{PARTIAL}{node} did not tell {what}: {error}")),
+            Err(error) => warnings.push(format!("{PARTIAL}{node} did not report {what}: {error}")),
         }
     }
     (answers, warnings)
@@ -79,7 +79,7 @@ async fn ask_one(
     let end = end.min(Instant::now() + PATIENCE_FOR_ONE);
     let answer = match timeout_at(end, cluster.request(&peer, kind, question)).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err("no answer in time".to_owned()),
+        Err(_) => Err("request timed out".to_owned()),
     };
     (peer, answer)
 }

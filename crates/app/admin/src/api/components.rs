@@ -175,14 +175,11 @@ fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
 /// Forwards a request below a component's path to the component.
 pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Request) -> Response {
     let Some((handler, below)) = api.controller.http_handler(&rest) else {
-        return (StatusCode::NOT_FOUND, "no such component, or it answers no requests\n").into_response();
+        return (StatusCode::NOT_FOUND, "no such component, or it has no HTTP handler\n").into_response();
     };
     let (mut parts, body) = request.into_parts();
     let Ok(body) = axum::body::to_bytes(body, MAX_REQUEST).await else {
-        return (
-            StatusCode::PAYLOAD_TOO_LARGE,
-            format!("the request's body is larger than {MAX_REQUEST} bytes\n"),
-        )
+        return (StatusCode::PAYLOAD_TOO_LARGE, format!("request body is larger than {MAX_REQUEST} bytes\n"))
             .into_response();
     };
     match with_path(&parts.uri, &below) {

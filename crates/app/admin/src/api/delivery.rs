@@ -83,7 +83,7 @@ async fn answer(api: &Api) -> Value {
     if api.cluster.is_none() {
         return json!({ "status": "success", "data": { "endpoints": on(&api.name, own(&api.controller, &api.flows)) } });
     }
-    let (answers, warnings) = asking::all(api, KIND, Bytes::new(), "what it has to send").await;
+    let (answers, warnings) = asking::all(api, KIND, Bytes::new(), "its delivery status").await;
     let endpoints: Vec<Value> = answers.into_iter().flat_map(|(node, theirs)| on(&node, theirs)).collect();
     success(json!({ "endpoints": endpoints }), warnings)
 }
@@ -215,14 +215,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_has_its_own_message() {
+    fn extracts_each_endpoints_message() {
         let both = "endpoint a: refused; later; endpoint b: status 500";
         assert_eq!(["a", "b", "c"].map(|name| about(name, both)), ["refused; later", "status 500", ""]);
         assert_eq!(about("a", "delivering"), "delivering");
     }
 
     #[test]
-    fn each_kind_of_telemetry_is_an_endpoint() {
+    fn each_otlp_signal_is_an_endpoint() {
         let registry = Registry::new();
         for (name, kind, value) in [
             ("otelcol_exporter_sent_spans_total", "traces", 7),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_is_made_of_its_metrics() {
+    fn endpoint_stats_are_derived_from_metrics() {
         let registry = Registry::new();
         let opts = |name: &str| {
             Opts::new(name, "x")

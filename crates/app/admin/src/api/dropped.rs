@@ -215,7 +215,7 @@ impl Relabelled {
         }
         for one in self.dropped.iter_mut().filter(|one| scraped.contains(&one.labels)) {
             one.is_scraped = true;
-            one.why += "; it is scraped by way of another component";
+            one.why += "; it is scraped through another component";
         }
         self.dropped
     }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_target_counts_as_scraped_not_another_at_its_address() {
+    fn same_address_with_other_labels_is_not_marked_scraped() {
         let keeps = |env: &str| {
             let targets = ["x", "y", "z"].map(|env| format!("{{ __address__ = \"a:1\", env = {env:?} }}"));
             format!(
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rule_that_drops_a_target_is_named() {
+    fn reports_the_rule_that_drops_a_target() {
         let text = "targets = [{ __address__ = \"a:1\", env = \"test\" }, { __address__ = \"b:1\", env = \"live\" }]\n\
                     rule {\n\tsource_labels = [\"env\"]\n\ttarget_label = \"stage\"\n}\n\
                     rule {\n\tsource_labels = [\"stage\"]\n\tregex = \"live\"\n\taction = \"keep\"\n}";

@@ -19,7 +19,7 @@ pub(crate) async fn as_json(answer: Response) -> Response {
         return answer;
     }
     let text = axum::body::to_bytes(answer.into_body(), MAX_TEXT).await.unwrap_or_default();
-    let error = String::from_utf8_lossy(&text).trim().replacen(OF_QUERY, "the query can't be read: ", 1);
+    let error = String::from_utf8_lossy(&text).trim().replacen(OF_QUERY, "invalid query string: ", 1);
     let kind = match status {
         StatusCode::FORBIDDEN => "forbidden",
         StatusCode::NOT_FOUND => "not_found",

@@ -15,8 +15,8 @@ use scrape::TargetBoard;
 use serde_json::{Value, json};
 
 use crate::api::dropped::Dropped;
-use crate::api::{asking, dropped, holding, targets};
 use crate::api::origin;
+use crate::api::{asking, dropped, holding, targets};
 use crate::{Api, answered, bad_request, failed, success};
 
 /// The kind of the peer request for the state of keys.
@@ -88,7 +88,7 @@ pub(crate) async fn explain(State(api): State<Api>, Query(question): Query<Quest
 async fn answer(api: &Api, wanted: &str) -> Response {
     if wanted.is_empty() {
         return bad_request(
-            "name a target: ?target= a URL, an address, an instance, a job, or a part of a URL",
+            "specify a target: ?target= takes a URL, address, instance, job, or part of a URL",
         );
     }
     let mut matches = find(api, wanted);
@@ -96,15 +96,15 @@ async fn answer(api: &Api, wanted: &str) -> Response {
     let dropped = dropped::find(api, wanted);
     let mut drops: Vec<String> = dropped.iter().take(MAX_MATCHES).map(Dropped::in_words).collect();
     if dropped.len() > MAX_MATCHES {
-        drops.push(format!("{} more are dropped: /api/v1/dropped lists all", dropped.len() - MAX_MATCHES));
+        drops.push(format!("{} more are dropped; see /api/v1/dropped", dropped.len() - MAX_MATCHES));
     }
     if found == 0 {
         let why = if drops.is_empty() {
-            "/api/v1/targets?scope=cluster lists all".to_owned()
+            "see /api/v1/targets?scope=cluster for all targets".to_owned()
         } else {
             drops.join("\n")
         };
-        let error = format!("this node knows no target like {wanted:?}; {why}");
+        let error = format!("no target on this node matches {wanted:?}; {why}");
         return failed(StatusCode::NOT_FOUND, "not_found", &error);
     }
     matches.truncate(MAX_MATCHES);
@@ -172,7 +172,7 @@ fn find(api: &Api, wanted: &str) -> Vec<Match> {
 /// How all nodes, this node included, see the keys.
 async fn ask(api: &Api, asked: &Asked) -> (Vec<Vec<Value>>, Vec<String>) {
     let question = serde_json::to_vec(asked).unwrap_or_default();
-    let (answers, warnings) = asking::all(api, KIND, question.into(), "how it sees the target").await;
+    let (answers, warnings) = asking::all(api, KIND, question.into(), "its view of the target").await;
     (answers.into_iter().map(|(_, views)| views).collect(), warnings)
 }
 
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_knows_a_target_says_so_itself() {
+    fn candidates_own_view_overrides_the_local_record() {
         let candidacy = |knows| Candidacy { name: "n1".into(), basis: cluster::Basis::Ring, knows };
         let view = |node: &str, stands: &str| json!({ "node": node, "stands": stands });
         let knows = |before, view: Value| candidate(&candidacy(before), &[view])["knowsTarget"].clone();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn how_a_target_does_is_taken_from_its_owner() {
+    fn status_is_copied_from_the_owner() {
         let target = |url: &str, shard: &str, health: &str| json!({ "scrapeUrl": url, "labels": { "shard": shard }, "health": health, "lastError": health, "samples": 7 });
         let owner = json!({ "node": "n1", "targets": [target("http://a", "1", "up"), target("http://a", "2", "down")] });
         let explained = |url: &str, shard: &str, owners: &[&Value]| {
@@ -262,7 +262,7 @@ mod tests {
             explained["health"].as_str().unwrap().to_owned()
         };
         assert_eq!(explained("http://a", "2", &[&owner]), "down");
-        assert_eq!(explained("http://a", "3", &[&owner]), "up", "known there under other labels");
+        assert_eq!(explained("http://a", "3", &[&owner]), "up", "the owner has different labels for it");
         assert_eq!(explained("http://b", "1", &[&owner]), "unknown");
         assert_eq!(explained("http://a", "1", &[&json!({ "node": "old" })]), "unknown");
     }

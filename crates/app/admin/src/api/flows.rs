@@ -217,7 +217,7 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 /// Returns the summed flows of all nodes, and warnings for those that did not respond.
 pub(crate) async fn everywhere(api: &Api) -> (Steps, Vec<String>) {
     let mut all = api.flows.own();
-    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "what flows").await;
+    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "its throughput").await;
     answers.into_iter().for_each(|(_, theirs)| merge(&mut all, theirs));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let last = now.saturating_sub(LATE).as_secs() / STEP;
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_has_what_came_was_left_out_and_arrived_since_the_last() {
+    fn step_counts_received_dropped_and_sent_since_the_last() {
         let mut noted = Noted::default();
         noted.note(100, &ways(), &sent(1000, 800), &[endpoint(700, 100, 0)]);
         noted.note(101, &ways(), &sent(1600, 1300), &[endpoint(1300, 0, 0)]);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_fills_says_when_it_is_full() {
+    fn estimates_time_until_the_disk_queue_is_full() {
         let flows = Flows::default();
         let note = |number, disk| flows.0.lock().note(number, &ways(), &[], &[endpoint(0, 0, disk)]);
         note(1, 0);
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_added_up_step_by_step() {
+    fn node_flows_are_summed_per_step() {
         let of = |number, sent| -> Steps {
             [("samples".to_owned(), [(number, Flow { sent, ..Flow::default() })].into())].into()
         };

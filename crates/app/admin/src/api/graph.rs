@@ -54,7 +54,7 @@ pub(crate) async fn of_module(
         return (StatusCode::NOT_FOUND, "no such module\n").into_response();
     }
     let Ok(permit) = VIEWERS.try_acquire() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, "too many are looking\n").into_response();
+        return (StatusCode::SERVICE_UNAVAILABLE, "too many concurrent viewers\n").into_response();
     };
     let before = sent(&api, &module);
     let pieces = futures_util::stream::unfold((api, module, before, permit), move |state| async move {
@@ -100,13 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_those_are_told_that_hand_something_on() {
+    fn only_components_that_forwarded_data_are_reported() {
         let sent = |a, b| -> Sent {
             [(("a".to_owned(), "samples"), a), (("b".to_owned(), "log entries"), b)].into()
         };
         let told = rates(&sent(10, 7), &sent(30, 7), 5);
         let expected = json!([{ "componentID": "a", "targetComponentIDs": [], "type": "prometheus_metric", "rate": 4.0 }]);
         assert_eq!(Value::from(told), expected);
-        assert_eq!(rates(&sent(10, 7), &sent(5, 7), 5)[0]["rate"], 1.0, "it was built anew");
+        assert_eq!(rates(&sent(10, 7), &sent(5, 7), 5)[0]["rate"], 1.0, "the component was rebuilt");
     }
 }

@@ -41,8 +41,10 @@ pub fn candidate(candidacy: &Candidacy) -> Value {
 pub fn zones_in_words(target: &Value) -> Option<String> {
     let (its, owners) = (target["zone"].as_str()?, target["ownerZone"].as_str()?);
     Some(match its == owners {
-        true => format!("{its}, as its node: targets prefer a node of their zone"),
-        false => format!("{its}, its node is in {owners}: even load and the spread of replicas go first"),
+        true => format!("{its}, same as its node: targets prefer a node in their zone"),
+        false => format!(
+            "{its}, but its node is in {owners}: load balancing and replica spreading take precedence"
+        ),
     })
 }
 
@@ -77,11 +79,11 @@ fn phase(phase: Phase) -> &'static str {
 fn reason(owner: &Owner) -> String {
     match &owner.reason {
         None => String::new(),
-        Some(StartReason::Free { left: None }) => "nobody held it".to_owned(),
-        Some(StartReason::Free { left: Some(left) }) => format!("{left} was to hold it and is gone"),
+        Some(StartReason::Free { left: None }) => "it had no owner".to_owned(),
+        Some(StartReason::Free { left: Some(left) }) => format!("its intended owner {left} is gone"),
         Some(StartReason::Handover { from }) => format!("taken over from {from}"),
-        Some(StartReason::Returned { by }) => format!("{by} did not take it"),
-        Some(StartReason::Rescheduled) => "its interval has changed".to_owned(),
+        Some(StartReason::Returned { by }) => format!("{by} did not accept it"),
+        Some(StartReason::Rescheduled) => "its interval changed".to_owned(),
     }
 }
 
@@ -107,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_gets_since_when_and_why_it_is_where_it_is() {
+    fn target_gets_ownership_time_and_reason() {
         let mut target = json!({});
         add_to(&mut target, Some(&owner(Some(StartReason::Handover { from: "b".into() }))));
         let expected = json!({
@@ -120,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_hold_a_key_says_whom_it_proposes() {
+    fn view_of_unowned_key_names_the_proposed_node() {
         let view = view("c", &Owner { phase: Phase::Idle, ..owner(None) });
         assert_eq!(
             (&view["stands"], &view["proposes"], &view["reason"]),

@@ -291,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_of_one_cause_are_counted_together() {
+    fn failures_with_the_same_cause_are_grouped() {
         let error = |host: &str| {
             cause(
                 &format!("http://{host}:80/metrics"),
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn listings_of_several_nodes_are_one() {
+    fn node_listings_are_merged() {
         let row = |url: &str, health: &str| Row {
             url: url.to_owned(),
             health: health.to_owned(),

@@ -47,8 +47,7 @@ pub async fn set(
     let is_node =
         request.extensions().get::<Channel>().is_some_and(|channel| matches!(channel, Channel::Verified));
     if !is_node && !is_here(from.ip(), request.headers()) {
-        let why =
-            "the log's level can be set from this machine only, or with a client certificate of the cluster";
+        let why = "the log level can be set only from this machine, or with a cluster client certificate";
         return failed(StatusCode::FORBIDDEN, "forbidden", why);
     }
     let lasting = match wish.lasting.as_deref().map(go_duration) {
@@ -63,16 +62,18 @@ pub async fn set(
         "debug" => Level::DEBUG,
         "configured" => {
             api.logging.reset_level();
-            tracing::info!(from = %from.ip(), "the log has the level of the configuration again");
+            tracing::info!(from = %from.ip(), "log level reset to the configured level");
             return shown(&api.logging);
         }
         other => {
-            return bad_request(&format!("level: {other:?} is none of error, warn, info, debug, configured"));
+            return bad_request(&format!(
+                "level must be one of error, warn, info, debug, configured; got {other:?}"
+            ));
         }
     };
     // Log the change before the new level can hide it.
     let seconds = lasting.as_secs();
-    tracing::info!(to = wish.level, seconds, from = %from.ip(), "the log's level is set");
+    tracing::info!(to = wish.level, seconds, from = %from.ip(), "log level changed");
     api.logging.set_level(level, (!lasting.is_zero()).then_some(lasting));
     shown(&api.logging)
 }
@@ -98,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_and_those_behind_a_proxy_are_not_here() {
+    fn remote_and_proxied_clients_are_not_local() {
         let here = |from: &str| is_here(from.parse().unwrap(), &HeaderMap::new());
         assert!(here("127.0.0.1") && here("::1") && here("::ffff:127.0.0.1"));
         assert!(!here("192.0.2.1") && !here("2001:db8::1"));

@@ -74,7 +74,7 @@ fn encode(families: &[MetricFamily]) -> Vec<u8> {
     let mut text = Vec::new();
     for family in families.iter().filter(|family| !family.get_metric().is_empty()) {
         if let Err(error) = TextEncoder::new().encode(std::slice::from_ref(family), &mut text) {
-            tracing::warn!(family = family.name(), %error, "a metric could not be shown");
+            tracing::warn!(family = family.name(), %error, "failed to encode a metric family");
         }
     }
     text
@@ -212,7 +212,7 @@ mod process {
         use crate::*;
 
         #[test]
-        fn traffic_is_counted_by_interface_and_never_falls() {
+        fn traffic_is_counted_per_interface_and_never_decreases() {
             let header = "Inter-|   Receive                                                |  Transmit\n \
                           face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed\n";
             let read = |lines: &str| traffic(&format!("{header}{lines}"));
@@ -224,14 +224,14 @@ mod process {
             assert_eq!(
                 interfaces.grow(read("lo: 110 1 0 0 0 0 0 0 110 1 0 0 0 0 0 0\n")),
                 [10, 10],
-                "one has gone"
+                "an interface was removed"
             );
             assert_eq!(
                 interfaces.grow(read(
                     "lo: 7 1 0 0 0 0 0 0 110 1 0 0 0 0 0 0\neth0: 1 0 0 0 0 0 0 0 2 0 0 0 0 0 0 0"
                 )),
                 [8, 2],
-                "new ones"
+                "interfaces were recreated"
             );
             assert_eq!(interfaces.grow(read("")), [0, 0]);
         }

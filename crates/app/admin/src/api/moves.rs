@@ -39,7 +39,7 @@ impl Move {
     fn of(moved: Moved, me: &str) -> Option<Self> {
         let (from, why) = match moved.way {
             MovedWay::From(node) => (node.to_string(), "handed over"),
-            MovedWay::Free(Some(node)) => (node.to_string(), "the node is gone"),
+            MovedWay::Free(Some(node)) => (node.to_string(), "previous owner is gone"),
             _ => return None,
         };
         let at = moved.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -83,7 +83,7 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 pub(crate) async fn everywhere(api: &Api) -> (Vec<Move>, Vec<String>) {
     let Some(cluster) = &api.cluster else { return (Vec::new(), Vec::new()) };
     let mut all = own(&cluster.move_log(), &api.name);
-    let (answers, warnings) = asking::others::<Vec<Move>>(api, KIND, Bytes::new(), "what has moved").await;
+    let (answers, warnings) = asking::others::<Vec<Move>>(api, KIND, Bytes::new(), "its target moves").await;
     all.extend(answers.into_iter().flat_map(|(_, theirs)| theirs));
     all.sort_by_key(|one| std::cmp::Reverse(one.at_ms));
     all.truncate(MAX_MOVES);

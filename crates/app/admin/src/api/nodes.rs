@@ -90,6 +90,6 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 /// Returns the statistics of all nodes by name, and warnings for those that did not respond.
 pub(crate) async fn everywhere(api: &Api) -> (BTreeMap<String, Figures>, Vec<String>) {
     let own = own(api, &api.cluster.as_ref().map(zone).unwrap_or_default());
-    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "how it is doing").await;
+    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "its statistics").await;
     (answers.into_iter().chain([(api.name.to_string(), own)]).collect(), warnings)
 }

@@ -13,7 +13,7 @@ const MEMORY: [&str; 6] = ["VmHWM", "VmRSS", "RssAnon", "RssFile", "VmSwap", "Th
 /// CPU time and memory as text.
 pub async fn index() -> String {
     let pid = std::process::id();
-    let mut page = format!("collector, process {pid}\n\nCPU time by threads of one name, in seconds:\n");
+    let mut page = format!("collector, process {pid}\n\nCPU time by thread name, in seconds:\n");
     // Writing to a string never fails.
     for (name, (threads, seconds)) in threads() {
         let _ = writeln!(page, "  {name:<16} {seconds:>10.2}  ({threads})");
@@ -28,14 +28,15 @@ pub async fn index() -> String {
 
 /// Handles a request for any Go profile.
 pub async fn profile() -> Response {
-    let text = format!("The collector has no profiles in pprof's format.\n{}", instead(std::process::id()));
+    let text =
+        format!("The collector does not provide profiles in pprof format.\n{}", instead(std::process::id()));
     (StatusCode::NOT_IMPLEMENTED, text).into_response()
 }
 
 fn instead(pid: u32) -> String {
     format!(
-        "For a CPU profile: perf record -g -p {pid} -- sleep 30, then perf report. Packages have the names of functions, and so has what \
-         `cargo build --profile dist` builds.\n"
+        "For a CPU profile, run perf record -g -p {pid} -- sleep 30, then perf report. Release packages \
+         and `cargo build --profile dist` builds include symbols.\n"
     )
 }
 
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_whatever_the_thread_is_called() {
+    fn parses_cpu_time_with_any_thread_name() {
         let stat = "1234 (a) b (c) S 1 1234 1234 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 4 0 100 1000 10 18446744073709551615";
         assert_eq!(used(stat), Some(("a) b (c".to_owned(), 300)));
         assert_eq!(used("nonsense"), None);
@@ -82,7 +83,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn this_process_has_threads() {
+    fn lists_threads_of_this_process() {
         assert!(threads().iter().map(|(_, (count, _))| count).sum::<usize>() >= 1);
     }
 }

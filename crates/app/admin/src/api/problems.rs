@@ -167,7 +167,7 @@ fn different_configurations(api: &Api) -> Option<Problem> {
         others = peers.iter().map(|peer| peer.name.clone()).collect();
     }
     let error = format!("there are {} different configurations in the cluster", nodes.len());
-    let what = "Nodes run another configuration than the others";
+    let what = "Some nodes have a different configuration";
     let found = problem(api, Severity::Degraded, None, what, error, None);
     (nodes.len() > 1).then_some(Problem { nodes: others, ..found })
 }
@@ -219,13 +219,11 @@ pub(crate) fn own(api: &Api) -> Vec<Problem> {
         let (state, what) = match health.state {
             HealthState::Unhealthy if down.contains(id) && message.starts_with("none of ") => continue,
             HealthState::Unhealthy if message.starts_with("endpoint ") => {
-                (Severity::Unhealthy, "Data does not reach its endpoint")
+                (Severity::Unhealthy, "Delivery to an endpoint is failing")
             }
-            HealthState::Unhealthy => (Severity::Unhealthy, "A component does not work"),
-            HealthState::Exited => (Severity::Unhealthy, "A component has ended"),
-            _ if health.is_flawed && !down.contains(id) => {
-                (Severity::Degraded, "A component can't do all of its work")
-            }
+            HealthState::Unhealthy => (Severity::Unhealthy, "A component is unhealthy"),
+            HealthState::Exited => (Severity::Unhealthy, "A component has exited"),
+            _ if health.is_flawed && !down.contains(id) => (Severity::Degraded, "A component is degraded"),
             _ => continue,
         };
         problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
@@ -304,7 +302,7 @@ fn problem(
 fn of_cluster(api: &Api) -> Option<Problem> {
     let cluster = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster))?;
     let trouble = cluster.trouble()?;
-    let what = "This node takes no part in its cluster, and scrapes nothing that nodes share";
+    let what = "This node is not participating in its cluster and scrapes no clustered targets";
     Some(problem(api, Severity::Unhealthy, None, what, trouble.to_string(), None))
 }
 
@@ -315,12 +313,15 @@ fn of_configuration(api: &Api) -> Option<Problem> {
     let error = status.error.clone()?;
     let (state, what) = match status.running_hash {
         _ if status.running_hash == status.attempted_hash => {
-            (Severity::Degraded, "Some of the new configuration can't work, the rest of it runs")
+            (Severity::Degraded, "Part of the new configuration failed; the rest is running")
         }
-        Some(_) => (Severity::Degraded, "A change of the configuration was refused, the one before runs on"),
-        None => (Severity::Unhealthy, "Nothing runs: the configuration was refused"),
+        Some(_) => (
+            Severity::Degraded,
+            "A configuration change was rejected; the previous configuration is still running",
+        ),
+        None => (Severity::Unhealthy, "Nothing is running: the configuration was rejected"),
     };
-    let advice = Some("Correct this: the file is read again when it changes.".to_owned());
+    let advice = Some("Fix the error. The file is reloaded when it changes.".to_owned());
     let found = problem(api, state, None, what, error, status.at);
     Some(Problem { advice: found.advice.or(advice), ..found })
 }
@@ -346,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_several_nodes_have_is_one_problem() {
+    fn equal_problems_of_several_nodes_are_merged() {
         let mut all =
             merged([of("a", "x", Some(5)), of("b", "x", Some(3)), of("c", "x", None), of("b", "y", Some(9))]);
         sort(&mut all);
@@ -355,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_that_are_down_are_counted_among_those_of_all_nodes() {
+    fn down_targets_are_counted_across_nodes() {
         let down = |node, down| Problem { down: Some(down), ..of(node, "", None) };
         let [some] = &merged([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..] else { panic!() };
         assert_eq!((&*some.what, some.state), ("3 of 10 targets are down", Severity::Degraded));

@@ -93,18 +93,18 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_the_mean_since_the_first_count_or_the_last_without_the_component() {
+    fn rates_are_averaged_since_the_earliest_reading() {
         let rates =
             counted(&[(0, &[("a", 100)]), (10, &[("a", 100), ("b", 0)]), (20, &[("a", 300), ("b", 50)])])
                 .now();
         assert_eq!((rates["a"][0].per_second, rates["b"][0].per_second), (10.0, 2.5));
         assert!(counted(&[(0, &[("a", 100)])]).now()["a"].is_empty() && counted(&[]).now().is_empty());
         let anew = counted(&[(0, &[("a", 100)]), (10, &[("a", 20)])]).now();
-        assert_eq!(anew["a"][0].per_second, 2.0, "since it was built anew");
+        assert_eq!(anew["a"][0].per_second, 2.0, "the counter restarted when the component was rebuilt");
     }
 
     #[test]
-    fn rates_are_short() {
+    fn short_format_uses_unit_prefixes() {
         let short = |per_second| Rate { items: "samples", per_second }.short();
         assert_eq!(
             [0.0, 0.25, 99.0, 500.0, 31_234.0, 2.5e6].map(short),

@@ -33,7 +33,7 @@ pub(crate) async fn simulate(State(api): State<Api>, Query(question): Query<Ques
 async fn answer(api: &Api, question: &Question) -> Response {
     let Some(cluster) = &api.cluster else {
         return bad_request(
-            "this collector runs alone: start it with --cluster.enabled to simulate a cluster",
+            "clustering is disabled: start the collector with --cluster.enabled to run a simulation",
         );
     };
     let nodes: Vec<String> = cluster.peers().iter().map(|peer| peer.name.clone()).collect();
@@ -44,7 +44,7 @@ async fn answer(api: &Api, question: &Question) -> Response {
     };
     if add.is_empty() && remove.is_empty() {
         return bad_request(
-            "say what changes: ?add= a number of nodes or their names, ?remove= names of nodes",
+            "specify a change: ?add= takes a node count or node names, ?remove= takes node names",
         );
     }
     match cluster.forecast(&add, &remove).await {
@@ -62,12 +62,12 @@ fn list(names: &str) -> Vec<String> {
 pub(crate) fn added(text: &str, nodes: &[String]) -> Result<Vec<String>, String> {
     let Ok(count) = text.trim().parse::<usize>() else {
         return match list(text).into_iter().find(|name| name.parse::<f64>().is_ok()) {
-            Some(number) => Err(format!("{number} is no number of nodes, and no name of one")),
+            Some(number) => Err(format!("{number} is neither a valid node count nor a node name")),
             None => Ok(list(text)),
         };
     };
     if count > MAX_ADDED {
-        return Err(format!("{count} nodes are too many to add at a time: at most {MAX_ADDED}"));
+        return Err(format!("cannot add {count} nodes: at most {MAX_ADDED} can be added at a time"));
     }
     Ok(next_names(nodes, count))
 }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_nodes_gets_the_names_that_come_next() {
+    fn node_count_generates_the_next_names() {
         assert_eq!(added("2", &owned(&["web-9", "web-10", "other"])).unwrap(), owned(&["web-11", "web-12"]));
         assert_eq!(added("1", &owned(&["a", "b"])).unwrap(), owned(&["new-0"]));
         assert_eq!(added("x, y", &[]).unwrap(), owned(&["x", "y"]));

@@ -108,7 +108,7 @@ pub(crate) async fn list(
         ));
     }
     if question.state == "dropped" && search != Search::default() {
-        return bad_request("only active targets are searched here; use /api/v1/dropped");
+        return bad_request("search applies only to active targets; use /api/v1/dropped");
     }
     let question = Question { search, ..question };
     if !["", "node", "cluster"].contains(&question.scope.as_str()) {
@@ -359,25 +359,25 @@ mod tests {
 
     fn unowned_of(active: &[Value], known: &[Value]) -> Vec<Value> {
         let all = NodeTargets { active: active.to_vec(), known: known.to_vec(), ..NodeTargets::default() };
-        assert!(unowned(&all, false).is_empty(), "who did not answer may have them");
+        assert!(unowned(&all, false).is_empty(), "an unresponsive node may own them");
         unowned(&all, true)
     }
 
     #[test]
-    fn a_key_that_nobody_has_leaves_all_its_targets_unowned() {
+    fn all_targets_of_an_unowned_key_are_unowned() {
         let known = [target("1", "a", ""), target("1", "b", ""), target("2", "a", "")];
         assert_eq!(unowned_of(&[target("2", "a", "n2")], &known), known[..2]);
     }
 
     #[test]
-    fn of_a_key_with_several_targets_only_those_are_unowned_that_its_owner_does_not_have() {
+    fn only_targets_missing_on_the_keys_owner_are_unowned() {
         let known = [target("1", "a", ""), target("1", "b", "")];
         assert_eq!(unowned_of(&[target("1", "b", "n2"), target("1", "a", "n2")], &known), [Value::Null; 0]);
         assert_eq!(unowned_of(&[target("1", "b", "n2")], &known), [target("1", "a", "")]);
     }
 
     #[test]
-    fn a_target_that_its_owner_knows_under_other_labels_is_owned() {
+    fn target_with_other_labels_on_its_owner_is_owned() {
         let known = [target("1", "mine", ""), target("1", "same", "")];
         assert_eq!(
             unowned_of(&[target("1", "theirs", "n2"), target("1", "same", "n2")], &known),

@@ -57,7 +57,9 @@ impl Question {
             "changed" => Only::Changed,
             "dropped" => Only::Dropped,
             other => {
-                return Err(Refused::Question(format!("show: {other:?} is none of all, changed, dropped")));
+                return Err(Refused::Question(format!(
+                    "show must be one of all, changed, dropped; got {other:?}"
+                )));
             }
         };
         Ok(Wanted { text: self.q, only })
@@ -85,14 +87,15 @@ impl IntoResponse for Refused {
             Self::Off => (
                 StatusCode::FORBIDDEN,
                 format!(
-                    "Live debugging is off. It shows data, so switch it on in the configuration:\n\n{SWITCH}\n"
+                    "Live debugging is disabled because it exposes telemetry data. Enable it in the \
+                     configuration:\n\n{SWITCH}\n"
                 ),
             ),
             Self::Unknown => {
-                (StatusCode::NOT_FOUND, "There is no such component, or it does not run.\n".to_owned())
+                (StatusCode::NOT_FOUND, "The component does not exist or is not running.\n".to_owned())
             }
             Self::Nothing => (StatusCode::NOT_FOUND, "No data passes through this component.\n".to_owned()),
-            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "Too many are watching.\n".to_owned()),
+            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "Too many concurrent viewers.\n".to_owned()),
             Self::Question(error) => (StatusCode::BAD_REQUEST, error + "\n"),
         };
         (status, text).into_response()
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn only_this_machine_asks_for_itself() {
+    fn only_loopback_hosts_are_local() {
         for host in ["localhost:1", "LOCALHOST", "127.0.0.1:12345", "127.0.0.2", "[::1]:1", "[::1]"] {
             assert!(is_local(host), "{host}");
         }
@@ -329,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn items_are_written_as_people_know_them() {
+    fn items_use_the_exposition_syntax() {
         assert_eq!(written(&item(&[("__name__", "up")], "1")), "up 1");
         assert_eq!(written(&item(&[("instance", "me:hunter2@db")], "1")), "{instance=\"me:xxxxxxx@db\"} 1");
         assert_eq!(written(&item(&[("__name__", "up"), ("job", "a")], "1")), "up{job=\"a\"} 1");
@@ -337,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_in_structured_metadata_are_not_shown() {
+    fn passwords_in_structured_metadata_are_redacted() {
         let item = Item { metadata: vec![("dsn".into(), "me:hunter2@db".into())], ..item(&[], "a") };
         assert_eq!(written(&item), "{dsn=\"me:xxxxxxx@db\"} a");
         let passed = Passed { came: Some(item), ..Passed::default() };
@@ -346,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_does_not_look_into_passwords() {
+    fn search_does_not_match_passwords() {
         let sent = item(&[("instance", "me:hunter2@db")], "1");
         let passed = Passed { went: Some(vec![sent]), ..Passed::default() };
         let found = ["", "@db", "instance=me:", "me:h", "instance=hunter"].map(|text| shows(&passed, text));
@@ -354,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_become_of_an_item_is_a_word_and_a_line() {
+    fn line_starts_with_the_outcome() {
         let (a, b) = (item(&[("job", "a")], "1"), item(&[("job", "b")], "1"));
         let line = |came: Option<&Item>, went: Option<&[&Item]>| {
             let went = went.map(|went| went.iter().map(|item| (*item).clone()).collect());

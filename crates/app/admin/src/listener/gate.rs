@@ -208,7 +208,7 @@ impl Gate {
         if let Some(error) = error {
             tracing::warn!(
                 error = error.to_string(),
-                "new files of http > tls can't be used; the old ones stay"
+                "failed to reload the TLS files of the http block; keeping the previous ones"
             );
         }
         Some(config)
@@ -222,9 +222,7 @@ impl Gate {
         match (has_block, is_in_force) {
             (true, true) => {}
             (true, false) => {
-                tracing::warn!(
-                    "the block http could not be built: pages are closed, and answer 503, until it can"
-                );
+                tracing::warn!("failed to build the http block; responding with 503 until it is fixed");
                 self.rules.store(Arc::default());
             }
             (false, _) => self.rules.store(Arc::new(Rules { is_open: true, ..Rules::default() })),
@@ -328,7 +326,7 @@ mod tests {
     const BASIC: &str = "basic {\nusername = \"a\"\npassword = \"b:c\"\n}\n";
 
     #[test]
-    fn everything_is_guarded_unless_a_filter_says_otherwise() {
+    fn all_paths_require_auth_unless_filtered() {
         let all = gate(&format!("auth {{\n{BASIC}}}"));
         assert_eq!(
             [None, Some("a:b"), Some("a:b:c")].map(|login| status(&all, "/", login)),
@@ -347,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn material_that_can_not_serve_is_refused() {
+    fn invalid_credentials_and_tls_files_are_rejected() {
         let wrong = |body: &str| {
             syntax::decode_str::<Arguments>(body, &syntax::Scope::new()).unwrap_err().to_string()
         };
@@ -360,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_applies_to_every_address_of_a_route() {
+    fn filter_applies_to_every_alias_of_a_route() {
         let paths = ["/metrics", "/ui/metrics", "/-/reload", "/ui/-/reload", "/ui/api/v1/targets", "/ui/"];
         for (entries, matching, expected) in [
             (r#""/metrics", "/-/reload""#, true, [true, true, true, true, false, false]),

@@ -50,7 +50,7 @@ const QUIET: Duration = Duration::from_secs(60);
 /// The address is in use or not local. The message names the flag.
 pub fn bind(address: &str) -> Result<std::net::TcpListener> {
     net::server::listen(address).with_context(|| {
-        format!("can't listen on {address}; give another HOST:PORT with --server.http.listen-addr")
+        format!("failed to listen on {address}; set another HOST:PORT with --server.http.listen-addr")
     })
 }
 
@@ -112,7 +112,7 @@ impl Listener {
                 Err(error) => {
                     if told.is_none_or(|told| told.elapsed() >= QUIET) {
                         told = Some(Instant::now());
-                        tracing::warn!(%error, "connections can't be accepted");
+                        tracing::warn!(%error, "failed to accept a connection");
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
@@ -131,7 +131,7 @@ impl Listener {
         let own = self.door.own.clone();
         tokio::select! {
             () = self.connection(stream, from, &place, stop) => {}
-            () = place.lost() => tracing::debug!(%from, "closed for another connection"),
+            () = place.lost() => tracing::debug!(%from, "connection evicted at the connection limit"),
         }
         own.closed(from);
     }
@@ -182,7 +182,7 @@ impl Listener {
                 // own errors.
                 let cause = error.get_ref().and_then(|error| error.downcast_ref());
                 if let Some(rustls::Error::InvalidCertificate(problem)) = cause {
-                    self.refuse_tls(from, &format!("its certificate is refused: {problem}"));
+                    self.refuse_tls(from, &format!("its certificate was rejected: {problem}"));
                 }
                 tracing::debug!(%from, %error, "TLS handshake failed");
                 linger(stream).await;
@@ -205,7 +205,7 @@ impl Listener {
         let is_as_node = of_block.is_none();
         let config = of_block.or_else(|| Some(self.tls.as_ref()?.server()));
         if config.is_none() {
-            self.refuse_tls(from, "it speaks TLS and this node has no --cluster.enable-tls");
+            self.refuse_tls(from, "it uses TLS, but this node does not have --cluster.enable-tls");
         }
         Some((hello, config?, is_as_node))
     }
@@ -280,7 +280,9 @@ fn explained(mut refusal: Response<Body>) -> Response<Body> {
     if refusal.status() == StatusCode::SERVICE_UNAVAILABLE {
         refusal.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
         *refusal.body_mut() =
-            "Not open yet: the configuration is being loaded, or its block http does not work. See /-/ready.\n".into();
+            "Service unavailable: the configuration is still loading, or its http block is invalid. See \
+             /-/ready.\n"
+                .into();
     }
     refusal
 }

@@ -78,7 +78,8 @@ impl Places {
             IntGauge::new("collector_server_connections", "Open connections to the collector's listener.")?;
         let crowded_out = IntCounter::new(
             "collector_server_connections_crowded_out_total",
-            "Connections closed because there were too many: idle ones first, then those that took their answer for longest.",
+            "Connections closed at the connection limit: idle ones first, then those with the oldest \
+             response in progress.",
         )?;
         registry.register(Box::new(open.clone()))?;
         registry.register(Box::new(crowded_out.clone()))?;
@@ -227,21 +228,21 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_too_many_costs_the_one_that_was_idle_for_longest() {
+    fn new_connection_evicts_the_longest_idle_one() {
         let all = places(3);
         let three: Vec<_> = (0..3).map(|_| all.enter().unwrap()).collect();
         drop(three[0].answering(Purpose::Answer));
         let _fourth = all.enter().unwrap();
-        assert_eq!(lost(&three), [1], "the first was used last");
+        assert_eq!(lost(&three), [1], "the first connection was used most recently");
         assert_eq!(
             (all.inner.open.get(), all.inner.crowded_out.get()),
             (4, 1),
-            "it is still there until it closes"
+            "an evicted connection counts until it closes"
         );
     }
 
     #[test]
-    fn idle_ones_go_before_those_being_answered_and_streams_never() {
+    fn evicts_idle_before_busy_and_never_streams() {
         let all = places(3);
         let three: Vec<_> = (0..3).map(|_| all.enter().unwrap()).collect();
         let stream = three[0].answering(Purpose::Stream);
@@ -251,12 +252,12 @@ mod tests {
         assert!(all.enter().is_none(), "three streams");
         drop(stream);
         assert!(all.enter().is_some());
-        assert_eq!(lost(&three), [0], "a stream that has ended is a connection like any other");
+        assert_eq!(lost(&three), [0], "a connection is evictable once its stream ends");
         drop(streams);
     }
 
     #[test]
-    fn whoever_goes_makes_room_once() {
+    fn evicted_connection_frees_its_slot_once() {
         let all = places(2);
         let (first, second) = (all.enter().unwrap(), all.enter().unwrap());
         let third = all.enter().unwrap();

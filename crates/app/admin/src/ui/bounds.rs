@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_counted() {
+    fn truncation_reports_the_omitted_amount() {
         let long = "ש".repeat(5_000);
         assert!(shown(rows(1, &long)).contains(&long));
         assert!(shown(rows(100, &long)).ends_with("ש… (4,600 more characters)\n"));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_turns_around_what_follows_it() {
+    fn bidi_control_characters_are_escaped() {
         assert_eq!(shown(rows(1, "قياس\u{202e}a")), "Label\nقياس\\u{202e}a\n");
     }
 }

@@ -24,10 +24,10 @@ const MOVES: usize = 20;
 pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     let Some(cluster) = &api.cluster else {
         let command = "collector join --peers 10.0.0.1:12345,10.0.0.2:12345 config.alloy";
-        let more = vec![text("It scrapes all of its targets itself. To share them with others:")];
-        let answer = Part::Answer { title: "This collector runs alone".to_owned(), more };
+        let more = vec![text("It scrapes all of its targets. To share them with other nodes, run:")];
+        let answer = Part::Answer { title: "Clustering is disabled".to_owned(), more };
         return Page {
-            title: "Alone".to_owned(),
+            title: "Standalone".to_owned(),
             parts: vec![answer, Part::Code("command", vec![text(command)])],
         };
     };
@@ -38,17 +38,19 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     let mut parts = vec![answer(&peers, &figures, mean), notes];
     let find = Field {
         name: "q",
-        label: "Who scrapes …",
+        label: "Find a target",
         value: String::new(),
         control: Control::Search("address, label, job"),
     };
     parts.push(Part::Form(Form { action: Some("/targets"), fields: vec![find], button: "Find" }));
-    let work = "Work is what nodes share: samples, and a hundred more for each scrape.";
+    let work = "Load is the quantity that nodes balance: samples, plus 100 for each scrape.";
     let work = Part::Text(vec![Bit::Soft(work.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &figures, mean)), work]));
-    let moved = Part::Section("What moved last", vec![Part::Table(moved(&moves))]);
-    parts
-        .push(Part::Split([vec![moved], vec![Part::Section("What if", plan(cluster, &peers, asked).await)]]));
+    let moved = Part::Section("Recent moves", vec![Part::Table(moved(&moves))]);
+    parts.push(Part::Split([
+        vec![moved],
+        vec![Part::Section("Simulate scaling", plan(cluster, &peers, asked).await)],
+    ]));
     Page { title: count(peers.len(), "node"), parts }
 }
 
@@ -56,7 +58,7 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
 pub(super) fn lost(api: &Api) -> Vec<String> {
     let lost = api.cluster.iter().flat_map(Cluster::lost_nodes);
     lost.map(|lost| {
-        format!("{} was lost {} ago. Its targets are scraped by who is left.", lost.name, span(lost.ago))
+        format!("{} was lost {} ago. The remaining nodes scrape its targets.", lost.name, span(lost.ago))
     })
     .collect()
 }
@@ -67,19 +69,19 @@ fn answer(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Par
     let how = if most > UNEVEN { "unevenly" } else { "evenly" };
     let targets = figures.values().map(|of| of.shared as usize).sum();
     let title = match peers.len() {
-        1 => "This node is alone in its cluster".to_owned(),
-        nodes if figures.len() < nodes => format!("Only {} of {nodes} nodes answered", figures.len()),
-        nodes if targets == 0 => format!("{nodes} nodes, and no target to share"),
+        1 => "This is the only node in its cluster".to_owned(),
+        nodes if figures.len() < nodes => format!("Only {} of {nodes} nodes responded", figures.len()),
+        nodes if targets == 0 => format!("{nodes} nodes, no clustered targets"),
         nodes => format!("{nodes} nodes share {} {how}", count(targets, "target")),
     };
     let mut more = Vec::new();
     if let Some(busiest) = busiest.filter(|_| mean > 0.0 && peers.len() > 1) {
-        more.push(text(format!("The busiest, {}, does {most:.2} times the mean.", busiest.name)));
+        more.push(text(format!("The busiest node, {}, has {most:.2} times the average load.", busiest.name)));
     }
     let hashes: std::collections::BTreeSet<&str> =
         peers.iter().map(|peer| &*peer.config_hash).filter(|hash| !hash.is_empty()).collect();
     if hashes.len() > 1 {
-        more.push(vec![Bit::Bad(format!("They run {} different configurations.", hashes.len()))]);
+        more.push(vec![Bit::Bad(format!("The nodes run {} different configurations.", hashes.len()))]);
     }
     if peers.len() > FEW {
         more.push(vec![Bit::Loads(peers.iter().map(|peer| peer.load as f64 / mean.max(1.0)).collect())]);
@@ -91,11 +93,11 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
     let row = |peer: &Peer| -> Vec<Line> {
         let mut name = vec![link(query("/targets", [("node", &*peer.name)]), &*peer.name)];
         if peer.is_self {
-            name.push(Bit::Soft(" this one".to_owned()));
+            name.push(Bit::Soft(" this node".to_owned()));
         }
         let figures = figures.get(&peer.name);
         let (mark, state) = match (figures, peer.state.to_string()) {
-            (None, _) => (State::Unknown, "no answer".to_owned()),
+            (None, _) => (State::Unknown, "no response".to_owned()),
             (_, state) if state == "participant" => (State::Healthy, state),
             (_, state) => (State::Unknown, state),
         };
@@ -120,7 +122,7 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
             text(clock),
             match figures.map_or(0, |of| of.in_other_zones) {
                 0 => text(&peer.zone),
-                others => text(format!("{}, {} elsewhere", peer.zone, count(others as usize, "target"))),
+                others => text(format!("{}, {} in other zones", peer.zone, count(others as usize, "target"))),
             },
             vec![Bit::Code(peer.config_hash.chars().take(8).collect())],
             text(&peer.version),
@@ -134,10 +136,10 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
             "State",
             "Targets#",
             "Down#",
-            "Work/s#",
-            "To the mean#",
+            "Load/s#",
+            "Load vs. average#",
             "~",
-            "Behind#",
+            "Lag#",
             "Memory#",
             "~Clock#",
             "Zone",
@@ -157,7 +159,7 @@ fn moved(moves: &[Move]) -> Table {
             (0, 0) => "none".to_owned(),
             (missed, 0) => number(missed),
             (_, unknown) if unknown == one.targets => "unknown".to_owned(),
-            (missed, unknown) => format!("{}, and of {} unknown", number(missed), number(unknown)),
+            (missed, unknown) => format!("{}, unknown for {}", number(missed), number(unknown)),
         };
         vec![
             at(one.at_ms).map(since).unwrap_or_default(),
@@ -171,9 +173,9 @@ fn moved(moves: &[Move]) -> Table {
     };
     Table {
         id: "moves",
-        columns: &["When", "Targets#", "From", "To", "Why", "Scrapes missed", "Component"],
+        columns: &["Time", "Targets#", "From", "To", "Reason", "Missed scrapes", "Component"],
         rows: moves.iter().take(MOVES).map(row).collect(),
-        empty: text("Nothing has moved since the nodes were started."),
+        empty: text("No targets have moved since the nodes started."),
     }
 }
 
@@ -183,17 +185,17 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     let names = std::iter::once((String::new(), "none".to_owned())).chain(names).collect();
     let form = Form {
         action: Some("/clustering"),
-        button: "Work it out",
+        button: "Simulate",
         fields: vec![
             Field {
                 name: "add",
-                label: "Nodes more",
+                label: "Add nodes",
                 value: asked.get("add").to_owned(),
                 control: Control::Number,
             },
             Field {
                 name: "remove",
-                label: "Without",
+                label: "Remove node",
                 value: asked.get("remove").to_owned(),
                 control: Control::Choice(names),
             },
@@ -212,7 +214,7 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     };
     if add.is_empty() && remove.is_empty() {
         parts.push(Part::Text(vec![Bit::Soft(
-            "Says who would do what, with the loads of this moment. Nothing is changed.".to_owned(),
+            "Previews the target distribution with the current loads. The cluster is not changed.".to_owned(),
         )]));
         return parts;
     }
@@ -238,7 +240,7 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     };
     parts.push(Part::Table(Table {
         id: "plan",
-        columns: &["Node", "Targets now#", "Targets then#", "Work/s now#", "Work/s then#"],
+        columns: &["Node", "Targets now#", "Targets after#", "Load/s now#", "Load/s after#"],
         rows: names.into_iter().map(row).collect(),
         ..Table::default()
     }));

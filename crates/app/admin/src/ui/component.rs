@@ -40,12 +40,12 @@ pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     let said = api.logging.of_component(id);
     let mut left = Vec::new();
     if !component.original.is_empty() {
-        left.push(Part::Section("As written", vec![Part::Code("original", written::lines(&component))]));
+        left.push(Part::Section("Source", vec![Part::Code("original", written::lines(&component))]));
     }
     left.extend(scraped);
     let endpoints = overview::endpoints(api, Some(id));
     if !endpoints.rows.is_empty() {
-        left.push(Part::Section("Where data goes", vec![Part::Table(endpoints)]));
+        left.push(Part::Section("Destinations", vec![Part::Table(endpoints)]));
     }
     let all = api.controller.components();
     left.extend(inside(&all, &info.modules));
@@ -90,9 +90,9 @@ fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Sa
         let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
         more.push(vec![Bit::Text(before), Bit::Time(last.at), Bit::Text(error)]);
     }
-    let mut place = vec![Bit::Text("Written in ".to_owned()), Bit::Code(info.place.clone())];
+    let mut place = vec![Bit::Text("Declared in ".to_owned()), Bit::Code(info.place.clone())];
     if !info.module_id.is_empty() {
-        place.extend([Bit::Text(", inside of ".to_owned()), page::component(graph::owner(&info.module_id))]);
+        place.extend([Bit::Text(", inside ".to_owned()), page::component(graph::owner(&info.module_id))]);
     }
     more.push(place);
     more.extend(component.definition.as_ref().map(defined));
@@ -117,11 +117,11 @@ async fn scraped(api: &Api, id: &str) -> Option<Part> {
 
 fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo) -> Line {
     let links = [
-        live_debugging.then(|| link(format!("/debug/{id}"), "Watch what passes")),
-        Some(link(query("/graph", [("focus", &**id)]), "Show in the graph")),
+        live_debugging.then(|| link(format!("/debug/{id}"), "Live debugging")),
+        Some(link(query("/graph", [("focus", &**id)]), "Show in graph")),
         // The reference does not cover custom components.
-        modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference of {name}"))),
-        Some(link(format!("/api/v0/web/components/{id}"), "As JSON")),
+        modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference for {name}"))),
+        Some(link(format!("/api/v0/web/components/{id}"), "View as JSON")),
     ];
     page::joined(links.into_iter().flatten(), " · ")
 }
@@ -148,15 +148,15 @@ fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     };
     let table = Table {
         id: "inside",
-        columns: &["Component", "State", "What it says"],
+        columns: &["Component", "State", "Message"],
         rows: inside.into_iter().map(row).collect(),
-        empty: page::text("Nothing is inside."),
+        empty: page::text("No nested components."),
     };
     let graphs = modules.iter().take(MAX_GRAPHS).map(|module| {
         let text = format!("Graph of {module}");
         Part::Text(vec![link(query("/graph", [("module", module.as_str())]), text)])
     });
-    Some(Part::Section("Inside", std::iter::once(Part::Table(table)).chain(graphs).collect()))
+    Some(Part::Section("Nested components", std::iter::once(Part::Table(table)).chain(graphs).collect()))
 }
 
 /// The component that an ID belongs to.
@@ -189,9 +189,9 @@ fn lines_of(said: &[Said], most: usize) -> Table {
     };
     Table {
         id: "log",
-        columns: &["When", "Level", "Line"],
+        columns: &["Time", "Level", "Message"],
         rows: said.iter().take(most).map(row).collect(),
-        empty: page::text("The log has said nothing of it since the start."),
+        empty: page::text("This component has logged nothing since startup."),
     }
 }
 
@@ -200,16 +200,16 @@ fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
     let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
     let from: Vec<String> = from.map(|other| other.id.clone()).collect();
     let lists = [
-        ("Gets data from", &from),
-        ("Gives data to", &info.data_flow_edges_to),
-        ("Refers to", &info.references_to),
-        ("Is referred to by", &info.referenced_by),
+        ("Receives data from", &from),
+        ("Sends data to", &info.data_flow_edges_to),
+        ("References", &info.references_to),
+        ("Referenced by", &info.referenced_by),
     ];
     let line = |(name, ids): (&str, &Vec<String>)| {
         (name.to_owned(), page::joined(ids.iter().map(|id| page::component(id)), ", "))
     };
     let list: Vec<_> = lists.into_iter().filter(|(_, ids)| !ids.is_empty()).map(line).collect();
-    (!list.is_empty()).then(|| Part::Section("Neighbours", vec![Part::List("neighbours", list)]))
+    (!list.is_empty()).then(|| Part::Section("Connections", vec![Part::List("neighbours", list)]))
 }
 
 /// Renders statements, and links to long lists instead of including them.
@@ -236,7 +236,7 @@ fn lines(body: &[Statement]) -> Vec<String> {
     let mut lines: Vec<String> = text.lines().take(MAX_LINES + 1).map(str::to_owned).collect();
     if lines.len() > MAX_LINES {
         lines.truncate(MAX_LINES);
-        lines.push("… the rest is in the JSON".to_owned());
+        lines.push("… see the JSON for the rest".to_owned());
     }
     lines
 }

@@ -11,8 +11,8 @@ use super::html::{Escaped, timestamp};
 use super::page::{self, Bit, Control, Field, Form, Page, Part, Table, link, text};
 use super::{Asked, bounds, live};
 use crate::Api;
-use crate::api::watch::{self, Question, Seen};
 use crate::api::origin;
+use crate::api::watch::{self, Question, Seen};
 
 /// Rows that a page keeps.
 const ROWS: usize = 500;
@@ -24,7 +24,7 @@ pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     let component = api.controller.components().into_iter().find(|component| component.id == id)?;
     let says = |text: &str| vec![page::text(text)];
     let (more, parts) = if !component.live_debugging {
-        (says("No data passes through this component."), vec![])
+        (says("This component does not support live debugging: no data passes through it."), vec![])
     } else if watch::is_on(api, &asked.host) {
         let stream = Part::Stream { rows: ROWS };
         let mut form = filter(asked);
@@ -32,16 +32,16 @@ pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
             // These components report received and sent data separately, not the outcome of each item.
             form.fields.retain(|field| field.name != "show");
         }
-        (says("At most 20 a second are shown, the newest first."), vec![Part::Form(form), stream])
+        (says("Shows up to 20 items per second, newest first."), vec![Part::Form(form), stream])
     } else {
         let switch = watch::SWITCH.lines().map(text).collect();
-        let why = "Live debugging shows data, and others than this machine can reach this page. \
-                   This in the configuration switches it on:";
+        let why = "Live debugging exposes telemetry data, and this page is reachable from other machines. To \
+             enable it, add this to the configuration:";
         (says(why), vec![Part::Code("switch", switch)])
     };
     let mut more = more;
     more.push(vec![page::component(id), Bit::Text(" · ".to_owned()), link("/debug", "Other components")]);
-    let answer = Part::Answer { title: format!("What passes through {id}"), more };
+    let answer = Part::Answer { title: format!("Live data of {id}"), more };
     Some(Page { title: id.to_owned(), parts: std::iter::once(answer).chain(parts).collect() })
 }
 
@@ -64,15 +64,15 @@ fn choice(api: &Api) -> Page {
         id: "choice",
         columns: &["Component", "Output#"],
         rows: watched.iter().map(row).collect(),
-        empty: text("Data passes through no component."),
+        empty: text("No component supports live debugging."),
     };
-    let more = vec![text("See what passes through it at this moment.")];
-    let answer = Part::Answer { title: "Which component?".to_owned(), more };
+    let more = vec![text("See the data that passes through a component in real time.")];
+    let answer = Part::Answer { title: "Select a component".to_owned(), more };
     Page { title: "Live debugging".to_owned(), parts: vec![answer, Part::Table(table)] }
 }
 
 fn filter(asked: &Asked) -> Form {
-    let choices = [("", "everything"), ("changed", "what it changed"), ("dropped", "what it dropped")];
+    let choices = [("", "all items"), ("changed", "changed items"), ("dropped", "dropped items")];
     let choices = choices.map(|(value, text)| (value.to_owned(), text.to_owned())).into();
     let value = |name| asked.get(name).to_owned();
     let example = Control::Search("text, or a label like job=cart");
@@ -80,7 +80,7 @@ fn filter(asked: &Asked) -> Form {
         action: None,
         button: "Filter",
         fields: vec![
-            Field { name: "q", label: "Only with", value: value("q"), control: example },
+            Field { name: "q", label: "Contains", value: value("q"), control: example },
             Field { name: "show", label: "Show", value: value("show"), control: Control::Choice(choices) },
         ],
     }
@@ -135,12 +135,12 @@ fn row(seen: &Seen) -> String {
     for went in went.filter(|went| came.is_some() && Some(*went) != came) {
         let _ = write!(
             out,
-            "<li><span></span><div>handed on as <span class=\"id wrap\">{}</span></div></li>",
+            "<li><span></span><div>forwarded as <span class=\"id wrap\">{}</span></div></li>",
             Escaped(&written(went))
         );
     }
     if word == "passed" && seen.steps.is_empty() {
-        out.push_str("<li><span></span><div class=\"soft\">Nothing is changed here.</div></li>");
+        out.push_str("<li><span></span><div class=\"soft\">Unchanged.</div></li>");
     }
     out + "</ol></details>"
 }
@@ -154,7 +154,7 @@ fn write_step(step: &origin::Step, out: &mut String) {
             write!(out, " from <span class=\"id\">{}</span>", Escaped(&step.config.source_labels.join(", ")));
     }
     if step.drops {
-        out.push_str(": <b>drops it</b>");
+        out.push_str(": <b>drops the item</b>");
     }
     for (name, before, after) in &step.changes {
         for (tag, value) in [("del", before), ("ins", after)] {

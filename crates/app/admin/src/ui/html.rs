@@ -48,7 +48,7 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
     let mut out = format!(
         "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <title>{failures}{} · {}</title><link rel=\"stylesheet\" href=\"{base}/ui/{assets}.css\"><script src=\"{base}/ui/{assets}.js\"></script></head>\
-         <body><a class=\"skip\" href=\"#main\">To the content</a><header class=\"top\"><nav aria-label=\"Pages\">\
+         <body><a class=\"skip\" href=\"#main\">Skip to content</a><header class=\"top\"><nav aria-label=\"Pages\">\
          <a class=\"name\" href=\"{base}/\">collector</a>",
         Escaped(&page.title),
         Escaped(name),
@@ -76,8 +76,8 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
     }
     let _ = write!(
         out,
-        "<form method=\"post\" action=\"{base}/-/reload?back\"><button>Reload the configuration</button></form>\
-         <button type=\"button\" data-theme-next>Light or dark</button></footer></body></html>",
+        "<form method=\"post\" action=\"{base}/-/reload?back\"><button>Reload configuration</button></form>\
+         <button type=\"button\" data-theme-next>Toggle theme</button></footer></body></html>",
     );
     out
 }
@@ -134,7 +134,7 @@ fn health(frame: &Frame<'_>) -> String {
         }
     }
     if frame.trouble == (0, 0) {
-        let _ = write!(out, "{}this node works", mark(State::Healthy));
+        let _ = write!(out, "{}this node is healthy", mark(State::Healthy));
     } else {
         out.push_str("<span> on this node</span>");
     }
@@ -305,14 +305,14 @@ impl Writer<'_> {
             Part::Stream { rows } => write!(
                 out,
                 "<p class=\"facts\"><button type=\"button\" data-pause>Pause</button></p>\
-                 <div class=\"stream\" id=\"stream\" data-rows=\"{rows}\" role=\"log\" aria-live=\"off\" aria-label=\"What passes, newest first\"></div>\
-                 <p class=\"soft\" id=\"silence\">Waiting for the first one …</p>\
-                 <noscript><p>Without scripts, the command below shows the same.</p></noscript>",
+                 <div class=\"stream\" id=\"stream\" data-rows=\"{rows}\" role=\"log\" aria-live=\"off\" aria-label=\"Live data, newest first\"></div>\
+                 <p class=\"soft\" id=\"silence\">Waiting for data …</p>\
+                 <noscript><p>JavaScript is disabled. The command below streams the same data.</p></noscript>",
             ),
             Part::Graph { svg, focus } => write!(
                 out,
-                "<p class=\"facts\"><span class=\"group\"><button type=\"button\" data-zoom=\"0.8\" aria-label=\"Smaller\">−</button>\
-                 <button type=\"button\" data-zoom=\"1.25\" aria-label=\"Larger\">+</button><button type=\"button\" data-zoom=\"fit\">Whole graph</button></span></p>\
+                "<p class=\"facts\"><span class=\"group\"><button type=\"button\" data-zoom=\"0.8\" aria-label=\"Zoom out\">−</button>\
+                 <button type=\"button\" data-zoom=\"1.25\" aria-label=\"Zoom in\">+</button><button type=\"button\" data-zoom=\"fit\">Fit to view</button></span></p>\
                  <div class=\"graph\" tabindex=\"0\" role=\"region\" aria-label=\"Graph of components\" data-focus=\"{}\">{svg}</div>",
                 Escaped(focus)
             ),

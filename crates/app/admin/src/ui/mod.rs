@@ -245,9 +245,9 @@ async fn page(api: &Api, asked: &Asked, patience: Duration) -> Option<Page> {
 
 /// The page for a missing or removed resource.
 fn missing() -> Page {
-    let why = "The configuration may have changed, or the target has gone. ";
-    let more = vec![vec![Bit::Text(why.to_owned()), link("/", "To the overview")]];
-    let answer = Part::Answer { title: "There is no such page".to_owned(), more };
+    let why = "The configuration may have changed, or the target may no longer exist. ";
+    let more = vec![vec![Bit::Text(why.to_owned()), link("/", "Back to the overview")]];
+    let answer = Part::Answer { title: "Page not found".to_owned(), more };
     Page { title: "Not found".to_owned(), parts: vec![answer] }
 }
 
@@ -255,7 +255,7 @@ fn missing() -> Page {
 fn without(warnings: Vec<String>) -> Vec<String> {
     let note = |warning: String| {
         format!(
-            "{}. Lists and sums on this page are without it.",
+            "{}. Lists and totals on this page exclude this node.",
             warning.trim_start_matches(asking::PARTIAL)
         )
     };
@@ -279,17 +279,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_is_kept_but_for_what_changes() {
+    fn with_changes_one_parameter_and_keeps_the_rest() {
         let asked = Asked::new(&"/x/targets?q=a%26b&job=&page=3".parse().unwrap(), "/x");
         assert_eq!((&*asked.path, asked.get("q"), asked.get("job")), ("/targets", "a&b", ""));
         assert_eq!(asked.with("page", "4"), "/targets?q=a%26b&page=4");
-        assert_eq!(asked.with("job", "x"), "/targets?q=a%26b&job=x", "from its first page on");
+        assert_eq!(asked.with("job", "x"), "/targets?q=a%26b&job=x", "changing a filter resets the page");
         assert_eq!(decoded("/gr%C3%B6%C3%9Fe%2"), "/größe%2");
         assert_eq!(Asked::new(&"/x".parse().unwrap(), "/x").path, "/");
     }
 
     #[test]
-    fn pages_of_alloy_lead_to_ours() {
+    fn alloy_paths_are_redirected() {
         for (alloys, ours) in [
             ("/graph/m.self.a", "/graph?module=m.self.a"),
             ("/cluster", "/clustering"),
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_holds_nothing_that_a_shell_would_run() {
+    fn curl_command_is_shell_safe() {
         let shown = |uri: &str, host: &str| command(&uri.parse().unwrap(), host);
         assert_eq!(shown("/targets?q=a'b", "h:1"), "curl 'http://h:1/targets?q=a%27b'");
         assert_eq!(shown("https://h:1/", "h:1"), "curl 'https://h:1/'");
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_have_written_stays_text() {
+    fn untrusted_text_is_escaped() {
         let hostile = "<script>alert('x')</script>\u{1b}[2J\nline";
         let table = page::Table {
             id: "t",

@@ -50,8 +50,8 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
     let titles = match nodes {
-        1 => ["What flows", "Where data goes", "Components"],
-        _ => ["What flows through the cluster", "Where data goes from this node", "Components of this node"],
+        1 => ["Throughput", "Destinations", "Components"],
+        _ => ["Cluster throughput", "Destinations of this node", "Components on this node"],
     };
     let left = vec![
         answer,
@@ -72,13 +72,13 @@ fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
     // Other nodes may have components that this one lacks.
     let all = count(components.max(broken.len()), "component");
     match (broken.len(), problems) {
-        (0, []) if components == 0 => "Nothing runs: there are no components".to_owned(),
-        (0, []) if is_partial => "What has answered works, but not every node has".to_owned(),
-        (0, []) => "Everything works".to_owned(),
+        (0, []) if components == 0 => "No components are configured".to_owned(),
+        (0, []) if is_partial => "Responding nodes are healthy, but some nodes did not respond".to_owned(),
+        (0, []) => "All components are healthy".to_owned(),
         (0, [only]) => only.what.clone(),
-        (0, _) => format!("All components run, with {}", count(problems.len(), "problem")),
-        (1, _) => format!("1 of {all} does not work"),
-        (broken, _) => format!("{} of {all} do not work", page::number(broken as u64)),
+        (0, _) => format!("All components are running, with {}", count(problems.len(), "problem")),
+        (1, _) => format!("1 of {all} is unhealthy"),
+        (broken, _) => format!("{} of {all} are unhealthy", page::number(broken as u64)),
     }
 }
 
@@ -99,13 +99,13 @@ fn load(api: &Api) -> String {
     match nodes {
         Some(nodes) if nodes > 1 => {
             format!(
-                "This node scrapes {}; {} share the work.",
+                "This node scrapes {}; {} share the load.",
                 count(targets, "target"),
                 count(nodes, "node")
             )
         }
-        _ if targets == 0 => "It runs alone.".to_owned(), // e.g. it only collects logs
-        _ => format!("It scrapes {} and runs alone.", count(targets, "target")),
+        _ if targets == 0 => "Running standalone.".to_owned(), // e.g. it only collects logs
+        _ => format!("Running standalone and scraping {}.", count(targets, "target")),
     }
 }
 
@@ -137,22 +137,21 @@ fn shown(problem: &Problem, nodes: usize) -> page::Problem {
         meanwhile: meanwhile(problem),
         advice: problem.advice.clone().unwrap_or_default(),
         see: down
-            .map(|id| link(query("/targets", [("pool", &**id), ("health", "down")]), "Those that are down")),
+            .map(|id| link(query("/targets", [("pool", &**id), ("health", "down")]), "Show down targets")),
     }
 }
 
 /// Describes the queued and lost data of a failing writer.
 fn meanwhile(problem: &Problem) -> String {
     let (Some(waiting), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
-    let lost =
-        if lost == 0 { "nothing is lost".to_owned() } else { format!("{} are lost", page::number(lost)) };
+    let lost = if lost == 0 { "none lost".to_owned() } else { format!("{} lost", page::number(lost)) };
     let full = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
         format!(
-            " The disk is full in about {}, if it goes on like this.",
+            " At this rate, the disk queue will be full in about {}.",
             page::span(Duration::from_secs(seconds))
         )
     });
-    format!("{} wait to be sent, {lost}.{}", page::number(waiting), full.unwrap_or_default())
+    format!("{} pending, {lost}.{}", page::number(waiting), full.unwrap_or_default())
 }
 
 /// Renders the received, sent and lost items of all nodes, by kind.
@@ -161,7 +160,7 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
         let flow = Summary::of(steps)?;
         let rate = |per_second| text(Rate { items: "", per_second }.short());
         let is_otlp = flows::OPEN_TELEMETRY.contains(&&**kind);
-        let of = is_otlp.then(|| Bit::Soft(" of OpenTelemetry".to_owned()));
+        let of = is_otlp.then(|| Bit::Soft(" (OpenTelemetry)".to_owned()));
         Some(vec![
             text(capital(kind)).into_iter().chain(of).collect(),
             rate(flow.came),
@@ -169,7 +168,7 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
             vec![Bit::Course(flow.history)],
             text(page::number(flow.waiting)),
             match is_otlp {
-                true => vec![Bit::Soft("not counted".to_owned())],
+                true => vec![Bit::Soft("not measured".to_owned())],
                 false => text(page::number(flow.left_out)),
             },
             if flow.lost > 0 { vec![Bit::Bad(page::number(flow.lost))] } else { text("0") },
@@ -177,17 +176,9 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     };
     Table {
         id: "flows",
-        columns: &[
-            "Signal",
-            "Comes in#",
-            "Goes out#",
-            "~Out, last 30 min",
-            "Waiting#",
-            "Dropped on the way#",
-            "Lost#",
-        ],
+        columns: &["Signal", "Received#", "Sent#", "~Sent, last 30 min", "Pending#", "Dropped#", "Lost#"],
         rows: flows.iter().filter_map(row).collect(),
-        empty: text("Nothing has been counted yet: that happens every 30 s."),
+        empty: text("No data yet. Throughput is sampled every 30 s."),
     }
 }
 
@@ -230,18 +221,18 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
     };
     Table {
         id: "endpoints",
-        columns: &["Endpoint", "Component", "Waiting#", "On disk#", "Behind#", "Lost#"],
+        columns: &["Endpoint", "Component", "Pending#", "On disk#", "Lag#", "Lost#"],
         rows: delivery::own(&api.controller, &api.flows)
             .into_iter()
             .filter(|endpoint| component.is_none_or(|id| endpoint["component"] == id))
             .map(row)
             .collect(),
-        empty: text("No component sends data."),
+        empty: text("No destinations."),
     }
 }
 
 fn filter(asked: &Asked) -> Form {
-    let states = [("", "all"), ("trouble", "only those with trouble")];
+    let states = [("", "all"), ("trouble", "only with problems")];
     Form {
         action: None,
         button: "Filter",
@@ -294,11 +285,11 @@ fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &
     };
     let table = Table {
         id: "components",
-        columns: &["Component", "State", "What it says", "Output#", "Since#"],
+        columns: &["Component", "State", "Message", "Output#", "Since#"],
         rows: shown.into_iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
         empty: match components {
             [] => text("None."),
-            _ => vec![Bit::Text("No component is like this. ".to_owned()), link("/", "Show all")],
+            _ => vec![Bit::Text("No components match. ".to_owned()), link("/", "Show all")],
         },
     };
     (table, pages)

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_packed_for_those_who_take_that() {
+    fn compresses_only_for_clients_that_accept_gzip() {
         let packed_for = |accepts: &str| {
             let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, accepts.parse().unwrap())]);
             packed("page ".repeat(1000), &headers)

@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_times_are_as_people_write_them() {
+    fn numbers_and_durations_are_human_readable() {
         assert_eq!([0, 999, 1000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
         assert_eq!((count(1, "target"), count(0, "target")), ("1 target".to_owned(), "0 targets".to_owned()));
         let spans = [7, 119_000, 120_000, 7_200_000, 200_000_000].map(Duration::from_millis).map(span);

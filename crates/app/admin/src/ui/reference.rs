@@ -21,8 +21,10 @@ pub(super) fn page(api: &Api, name: &str, asked: &Asked) -> Option<Page> {
             ..Table::default()
         };
         let title = format!("{} components", all.len());
-        let answer =
-            Part::Answer { title, more: vec![text("Those of this version, from the collector itself.")] };
+        let answer = Part::Answer {
+            title,
+            more: vec![text("The components built into this version of the collector.")],
+        };
         return Some(Page { title: "Reference".to_owned(), parts: vec![answer, Part::Table(table)] });
     }
     let component = all.into_iter().find(|component| component.name == name)?;
@@ -36,7 +38,7 @@ pub(super) fn page(api: &Api, name: &str, asked: &Asked) -> Option<Page> {
         used.iter().filter(|used| used.name == name).map(|used| page::component(&used.id)).collect();
     if !used.is_empty() {
         used = used.into_iter().flat_map(|id| [Bit::Text(" ".to_owned()), id]).collect();
-        used.insert(0, Bit::Text("Used here as".to_owned()));
+        used.insert(0, Bit::Text("Used in this configuration as".to_owned()));
         more.push(used);
     }
     let mut parts = vec![Part::Answer { title: name.to_owned(), more }];
@@ -48,7 +50,7 @@ pub(super) fn page(api: &Api, name: &str, asked: &Asked) -> Option<Page> {
         "https://grafana.com/docs/alloy/latest/reference/components/{}/{name}/",
         name.split('.').next()?
     );
-    parts.push(Part::Text(vec![Bit::Soft("Alloy's page: ".to_owned()), Bit::Code(page)]));
+    parts.push(Part::Text(vec![Bit::Soft("Alloy documentation: ".to_owned()), Bit::Code(page)]));
     Some(Page { title: name.to_owned(), parts: parts.into_iter().chain([back()]).collect() })
 }
 
@@ -60,7 +62,7 @@ fn block(name: &str, mut schema: &Schema, asked: &Asked) -> Option<Page> {
         (schema, doc) = (field.nested?(), field.doc);
     }
     let title = asked.get("block").replace('/', " › ");
-    let of = vec![Bit::Text("A block of ".to_owned()), link(&*asked.path, name)];
+    let of = vec![Bit::Text("Block of ".to_owned()), link(&*asked.path, name)];
     let answer = Part::Answer { title, more: vec![text(doc), of] };
     Some(Page {
         title: name.to_owned(),

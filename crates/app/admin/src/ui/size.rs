@@ -130,7 +130,7 @@ fn config() -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pages_of_a_large_cluster_are_small() {
+async fn large_cluster_pages_stay_small() {
     let (network, clock) = (Network::default(), Clock::virtual_from(Duration::from_secs(1_700_000_000)));
     let members: Vec<Member> = (1..=NODES).map(|last| member(&network, &clock, last)).collect();
     let api = &members[usize::from(NODES) / 2].api;

@@ -42,9 +42,7 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
     let mut health = match (&*row.health, &row.error) {
         ("down", error) => vec![Bit::Bad(format!("Down: {error}"))],
         ("up", _) => text("Up"),
-        _ if !silent.is_empty() => {
-            text("Unknown: whoever scrapes it may be among those who have not answered")
-        }
+        _ if !silent.is_empty() => text("Unknown: its owner may be a node that did not respond"),
         _ => text("Not scraped yet"),
     };
     if let Some(since) = page::at(row.since_ms) {
@@ -55,13 +53,13 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
     let mut parts =
         vec![Part::Answer { title: title.to_owned(), more: vec![health] }, Part::Notes(without(silent))];
     parts.push(Part::Columns(vec![
-        Part::Section("Who scrapes it", vec![Part::List("owner", owner(&target, &row, pool))]),
+        Part::Section("Ownership", vec![Part::List("owner", owner(&target, &row, pool))]),
         Part::Section("Last scrape", vec![Part::List("last", last(&row, url))]),
-        Part::Section("Labels of its series", vec![Part::List("labels", labels(&target["labels"]))]),
+        Part::Section("Target labels", vec![Part::List("labels", labels(&target["labels"]))]),
     ]));
-    parts.push(Part::Section("Where it comes from", vec![Part::Table(way(&target, pool))]));
+    parts.push(Part::Section("Origin", vec![Part::Table(way(&target, pool))]));
     parts.push(Part::Section(
-        "Discovered with",
+        "Discovered labels",
         vec![Part::List("discovered", labels(&target["discoveredLabels"]))],
     ));
     Some(Page { title: url.to_owned(), parts })
@@ -90,15 +88,15 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
         list.push(("Node".to_owned(), vec![link(query("/targets", [("node", &*node)]), &*node)]));
     }
     if !node.is_empty() && target["views"].as_array().is_none_or(Vec::is_empty) {
-        let why = "its component has no clustering, so that each node scrapes all of its targets";
-        list.push(("Why there".to_owned(), text(why)));
+        let why = "clustering is disabled for its component, so every node scrapes all of its targets";
+        list.push(("Reason".to_owned(), text(why)));
     }
     if let Some(holder) = holder {
         list.extend(time(&holder["since"]).map(|at| ("Since".to_owned(), page::since(at))));
-        list.extend(said(vec![("Why there", word(&holder["reason"]))]));
+        list.extend(said(vec![("Reason", word(&holder["reason"]))]));
     }
     if node.is_empty() {
-        list.push(("Node".to_owned(), text("nobody at this moment")));
+        list.push(("Node".to_owned(), text("currently unassigned")));
     }
     let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
     let next = target["candidates"].as_array().into_iter().flatten().map(|next| word(&next["node"]));
@@ -106,13 +104,13 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
     // This node has no schedule for a target that only other nodes know.
     let when = target["slots"]["phaseMs"].as_u64().map(|phase| {
         let interval = word(&target["scrapeInterval"]);
-        format!("every {interval}, {phase} ms after each full interval, on whichever node")
+        format!("every {interval} at offset {phase} ms, on any node")
     });
     let wait = time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
     list.extend(said(vec![
         ("Zone", zones_in_words(target).unwrap_or_default()),
-        ("Next in line", next.join(", then ")),
-        ("When", when.unwrap_or_default()),
+        ("Next candidates", next.join(", then ")),
+        ("Schedule", when.unwrap_or_default()),
         ("Next scrape", wait.map(|wait| format!("in {}", page::span(wait))).unwrap_or_default()),
     ]));
     list.push(("Component".to_owned(), vec![page::component(pool)]));
@@ -122,9 +120,9 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
 fn last(row: &Row, url: &str) -> Vec<(String, Line)> {
     let ago = page::at(row.last_ms).map(|at| at.elapsed().unwrap_or_default());
     said(vec![
-        ("When", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::span(ago)))),
-        ("Took", format!("{} ms", row.took_ms)),
-        ("Gave", page::count(row.samples, "sample")),
+        ("Time", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::span(ago)))),
+        ("Duration", format!("{} ms", row.took_ms)),
+        ("Result", page::count(row.samples, "sample")),
         ("Try it", format!("curl '{}'", url.replace('\'', "%27"))),
     ])
 }
@@ -145,7 +143,7 @@ fn way(target: &Value, pool: &str) -> Table {
         let idle: Vec<String> =
             hop["rulesWithoutEffect"].as_array().into_iter().flatten().map(Value::to_string).collect();
         if steps.is_empty() && idle.is_empty() {
-            rows.push(vec![component, Line::new(), text("gives it")]);
+            rows.push(vec![component, Line::new(), text("provides the target")]);
             continue;
         }
         for step in steps {
@@ -164,8 +162,8 @@ fn way(target: &Value, pool: &str) -> Table {
             ]);
         }
     }
-    rows.push(vec![vec![page::component(pool)], Line::new(), text("scrapes it")]);
-    Table { id: "way", columns: &["Component", "Rule#", "What it does"], rows, ..Table::default() }
+    rows.push(vec![vec![page::component(pool)], Line::new(), text("scrapes the target")]);
+    Table { id: "way", columns: &["Component", "Rule#", "Effect"], rows, ..Table::default() }
 }
 
 /// `job: "" → "a"`

@@ -41,30 +41,38 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let (listing, warnings) = listing::everywhere(api, &wanted).await;
     let title = match (listing.found, listing.down) {
-        (0, _) if listing.all == 0 && asked.query.is_empty() => "There are no targets".to_owned(),
-        (0, _) => "No target is like this".to_owned(),
-        (found, 0) => format!("{}, and none is down", count(found, "target")),
+        (0, _) if listing.all == 0 && asked.query.is_empty() => "No targets".to_owned(),
+        (0, _) => "No targets match".to_owned(),
+        (found, 0) => format!("{}, none down", count(found, "target")),
         (found, 1) => format!("1 of {} is down", count(found, "target")),
         (found, down) => format!("{} of {} are down", number(down as u64), count(found, "target")),
     };
-    let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that have answered") };
+    let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that responded") };
     let more = match (asked.query.is_empty(), listing.all) {
         (true, 0) => sources(api),
         (true, _) => {
-            vec![vec![link(query("/targets", [("health", DROPPED)]), "Those that a rule leaves out")]]
+            vec![vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")]]
         }
         (false, _) => vec![vec![link("/targets", "Show all")]],
     };
     let more = if listing.found == 0 && !asked.get("q").is_empty() {
         let among = query("/targets", [("health", DROPPED), ("q", asked.get("q"))]);
-        more.into_iter().chain([vec![link(among, "Look among those that a rule leaves out")]]).collect()
+        more.into_iter().chain([vec![link(among, "Search dropped targets")]]).collect()
     } else {
         more
     };
     let at = at.min(listing.shown.div_ceil(ROWS).max(1));
     let table = Table {
         id: "targets",
-        columns: &["Target", "Error, or labels", "Job", "Scraped by", "Last scrape#", "~Took#", "Samples#"],
+        columns: &[
+            "Target",
+            "Error or labels",
+            "Job",
+            "Scraped by",
+            "Last scrape#",
+            "~Duration#",
+            "Samples#",
+        ],
         rows: listing.rows.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
         empty: text("None."),
     };
@@ -84,11 +92,11 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
 /// Explains an empty target list with the health of the discovery components.
 fn sources(api: &Api) -> Vec<Line> {
     if api.targets.pools().is_empty() {
-        return vec![text("No component scrapes.")];
+        return vec![text("No scrape components are configured.")];
     }
     let all = api.controller.components().into_iter().filter(|one| one.name.starts_with("discovery."));
     let says = all.map(|one| vec![page::component(&one.id), Bit::Text(format!(": {}", one.health.message))]);
-    let dropped = vec![link(query("/targets", [("health", DROPPED)]), "What the rules leave out")];
+    let dropped = vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")];
     says.take(MAX_SOURCES).chain([dropped]).collect()
 }
 
@@ -97,8 +105,8 @@ fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
     let question = Question { q: asked.get("q").to_owned(), limit: ROWS, after: (at - 1) * ROWS };
     let (count, all) = dropped::all(api, &question);
     let title = match count {
-        0 if !question.q.is_empty() => "No target that is left out is like this".to_owned(),
-        0 => "Everything that is discovered is scraped".to_owned(),
+        0 if !question.q.is_empty() => "No dropped targets match".to_owned(),
+        0 => "All discovered targets are scraped".to_owned(),
         _ => format!("{} not scraped", page::count(count, "discovered target")),
     };
     let row = |one: Dropped| {
@@ -108,16 +116,16 @@ fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
     };
     let table = Table {
         id: "dropped",
-        columns: &["Address", "Left out by", "Why", "Labels"],
+        columns: &["Address", "Dropped by", "Reason", "Labels"],
         rows: all.into_iter().map(row).collect(),
         empty: text("None."),
     };
-    let more = vec![vec![link("/targets", "Show those that are scraped")]];
+    let more = vec![vec![link("/targets", "Show active targets")]];
     let pages = Part::Pages(pages(at, count, ROWS, asked));
     let mut filter = filter(api, &Listing::default(), asked);
     filter.fields.retain(|field| ["q", "health"].contains(&field.name));
     let parts = vec![Part::Answer { title, more }, Part::Form(filter), Part::Table(table), pages];
-    Page { title: "Left out".to_owned(), parts }
+    Page { title: "Dropped targets".to_owned(), parts }
 }
 
 /// Converts a target's health to a state.
@@ -194,9 +202,10 @@ fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
     let same = |text: &String| (text.clone(), text.clone());
     let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
     let states =
-        [("up", "up"), ("down", "down"), ("unknown", "not scraped yet"), (DROPPED, "left out by a rule")];
+        [("up", "up"), ("down", "down"), ("unknown", "not scraped yet"), (DROPPED, "dropped by a rule")];
     let owned = |(value, text): (&str, &str)| (value.to_owned(), text.to_owned());
-    let orders = [("", "down"), ("duration", "slowest"), ("samples", "largest")].map(owned).into();
+    let orders =
+        [("", "down first"), ("duration", "slowest first"), ("samples", "largest first")].map(owned).into();
     let q = asked.get("q").to_owned();
     Form {
         action: None,
@@ -209,7 +218,7 @@ fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
             choice("health", "State", states.map(owned).into()),
             Field {
                 name: "sort",
-                label: "First",
+                label: "Sort by",
                 value: asked.get("sort").to_owned(),
                 control: Control::Choice(orders),
             },
@@ -239,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn causes_that_are_not_listed_are_counted() {
+    fn unlisted_causes_are_counted() {
         let of = |job: usize| (job.to_string(), [("refused".to_owned(), 2)].into());
         let rows =
             causes(&Listing { down: 60, causes: (0..30).map(of).collect(), ..Listing::default() }).rows;
@@ -247,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_lead_to_their_neighbours() {
+    fn pagination_links_to_adjacent_pages() {
         let asked = Asked::new(&"/targets?job=a".parse().unwrap(), "");
         let shown = |at| pages(at, 250, 100, &asked).len();
         assert_eq!((shown(1), shown(2), shown(3), pages(1, 0, 100, &asked).len()), (3, 5, 3, 0));

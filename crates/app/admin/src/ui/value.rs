@@ -65,7 +65,7 @@ pub(crate) async fn as_json(
     let data = api.data.clone();
     let answer = async move {
         let Some((_, found)) = find(&api, place(&path).unwrap_or_default(), &asked.q).await else {
-            return failed(StatusCode::NOT_FOUND, "not_found", &format!("there is no list at {path:?}"));
+            return failed(StatusCode::NOT_FOUND, "not_found", &format!("no list exists at {path:?}"));
         };
         let shown: Vec<_> = found.iter().skip(asked.after).take(asked.limit).map(|(_, text)| text).collect();
         Json(success(json!({ "count": found.len(), "elements": shown }), Vec::new())).into_response()
@@ -84,11 +84,11 @@ pub(super) async fn page(api: &Api, (id, kind, name): (&str, &str, &str), asked:
         id: "value",
         columns: &["No.#", "Element"],
         rows: found.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
-        empty: text("No element is like this."),
+        empty: text("No elements match."),
     };
     let field = Field {
         name: "q",
-        label: "Only with",
+        label: "Contains",
         value: asked.get("q").to_owned(),
         control: Control::Search(""),
     };
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_have_places_below_their_components() {
+    fn parses_value_paths() {
         assert_eq!(place("m/a.b.c/exports/targets"), Some(("m/a.b.c", "exports", "targets")));
         assert_eq!((place("a.b.c"), place("a.b.c/log"), place("a.b.c/x/y")), (None, None, None));
     }

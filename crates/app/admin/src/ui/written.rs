@@ -37,7 +37,7 @@ pub(super) fn lines(component: &ComponentDetail) -> Vec<Line> {
     };
     let mut lines: Vec<Line> = text.lines().take(MAX_LINES).enumerate().map(line).collect();
     if text.lines().nth(MAX_LINES).is_some() {
-        lines.push(vec![Bit::Soft("… the rest is in the file".to_owned())]);
+        lines.push(vec![Bit::Soft("… see the file for the rest".to_owned())]);
     }
     lines
 }
@@ -110,7 +110,7 @@ mod tests {
     use syntax::Value;
 
     #[test]
-    fn what_is_not_written_out_is_shown_behind_it() {
+    fn collects_values_of_non_literal_attributes() {
         let text = "a \"b\" {\n  url = env(\"X\")\n  n = 1\n  inner { x = up.y }\n  inner { x = up.z }\n}";
         let string = |text: &str| Value::String(text.into());
         let inner = |text| Statement::Block {

@@ -89,7 +89,7 @@ fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
     let text = config.take_text(OFFSET).unwrap_or("0".to_owned());
     let Ok(seconds) = text.parse::<f64>() else { return report.unsupported(OFFSET, line) };
     if seconds > 0.5 {
-        report.advise(line, "probes have more time", id, &format!("{OFFSET} = \"{seconds}s\""));
+        report.advise(line, "probes have a longer timeout", id, &format!("{OFFSET} = \"{seconds}s\""));
     }
     config.put(OFFSET, Value::text(format_duration(Duration::from_nanos(seconds as u64))));
 }

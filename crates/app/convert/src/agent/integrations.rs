@@ -65,7 +65,7 @@ fn first(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<Strin
         }
         let scraped = config.take("scrape_integration").or_else(|| scrapes.clone());
         if let Some(node) = scraped.filter(|node| node.truth() == Some(false)) {
-            report.unsupported(&format!("integrations {name}, which others scrape,"), node.line);
+            report.unsupported(&format!("integrations {name}, which is scraped externally,"), node.line);
             continue;
         }
         let mut job = config.take_all(&SCRAPE);

@@ -129,7 +129,7 @@ fn windows_filter(node: Node, report: &mut Report) -> Body {
         &["store", "system_store", "issuer_common_names", "template_id", "refresh_interval"];
     const CLIENT: &[&str] = &["issuer_common_names", "subject_regex", "template_id"];
     report.error(format!(
-        "line {}: {WINDOWS_FILTER} is for Alloy on Windows: here, write cert_file and key_file in its place",
+        "line {}: {WINDOWS_FILTER} is specific to Alloy on Windows; use cert_file and key_file instead",
         node.line
     ));
     let (mut given, mut filter) = (report.section(WINDOWS_FILTER, node), Body::default());

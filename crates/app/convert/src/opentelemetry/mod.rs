@@ -81,7 +81,7 @@ fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
             report.warning(
                 &format!("{place} {key}"),
                 node.line,
-                "see the blocks logging and tracing, and /metrics",
+                "see the logging and tracing blocks, and /metrics",
             );
         }
     }
@@ -145,7 +145,7 @@ impl Converter {
                     report.warning(
                         &format!("extension {id}"),
                         line,
-                        "the collector has pages of its own below /-/",
+                        "the collector serves its own endpoints under /-/",
                     );
                 }
                 None => report.unsupported(&format!("extension {id}"), line),
@@ -247,7 +247,7 @@ impl Converter {
             }
         };
         let Some(node) = node else {
-            return report.error(format!("{} {id} is used in a pipeline and not there", kind.section));
+            return report.error(format!("{} {id} is used in a pipeline but is not defined", kind.section));
         };
         let label = self.label(group, id);
         let Some(name) = component_of(self.catalog, kind, id) else {

@@ -40,7 +40,7 @@ async fn main() -> ExitCode {
     let options = Options::parse();
     if let Some(unknown) = options.only.iter().find(|name| Case::named(name).is_none()) {
         let known: Vec<&str> = CASES.iter().map(|case| case.name).collect();
-        eprintln!("cases: there is no case {unknown:?}; there are {}", known.join(", "));
+        eprintln!("cases: unknown case {unknown:?}; valid cases: {}", known.join(", "));
         return ExitCode::FAILURE;
     }
     let outcome = tokio::select! {

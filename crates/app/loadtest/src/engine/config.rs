@@ -46,8 +46,8 @@ pub(super) fn template(file: &Path) -> Result<String, EngineError> {
     match [SD_URL, WRITE_URL].into_iter().find(|placeholder| !text.contains(placeholder)) {
         None => Ok(text),
         Some(missing) => Err(wrong(format!(
-            "has no {missing}: a template says {SD_URL} where the URL of discovery.http stands and {WRITE_URL} where that of \
-             prometheus.remote_write stands; {INTERVAL} is the scrape interval"
+            "missing {missing}: a template uses {SD_URL} for the URL of discovery.http, {WRITE_URL} for \
+             the URL of prometheus.remote_write and {INTERVAL} for the scrape interval"
         ))),
     }
 }
@@ -79,7 +79,7 @@ mod tests {
     use crate::targets::TargetOptions;
 
     #[tokio::test]
-    async fn a_template_gets_the_addresses_and_must_want_them() {
+    async fn template_placeholders_are_required_and_filled() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("my.alloy");
         std::fs::write(&file, "url = \"{{SD_URL}}\" every \"{{INTERVAL}}\" to \"{{WRITE_URL}}\"").unwrap();
@@ -93,9 +93,11 @@ mod tests {
         std::fs::write(&file, "url = \"{{SD_URL}}\"").unwrap();
         let error = template(&file).unwrap_err();
         assert!(
-            error.is_usage() && error.to_string().contains("my.alloy: has no {{WRITE_URL}}: "),
+            error.is_usage() && error.to_string().contains("my.alloy: missing {{WRITE_URL}}: "),
             "{error}"
         );
-        assert!(template(&dir.path().join("none")).unwrap_err().to_string().contains("can't read it"));
+        assert!(
+            template(&dir.path().join("none")).unwrap_err().to_string().contains("failed to read the file")
+        );
     }
 }

@@ -94,7 +94,7 @@ impl Stage {
             Action::Kill(picked) => self.kill(&cast, picked.apart).await,
             Action::Start(number) => {
                 self.cluster.restart(number - 1).await?;
-                self.story.tell(format!("node-{number} runs again"));
+                self.story.tell(format!("node-{number} is running again"));
             }
             Action::Pause(_, lasts) => self.pause(&cast, *lasts).await,
             Action::Cut(_, lasts, mode) => self.cut(&cast, *lasts, *mode).await,
@@ -110,8 +110,8 @@ impl Stage {
     async fn join(&self, count: usize) -> Result<Vec<String>, EngineError> {
         let begun = Instant::now();
         self.story.tell(match count {
-            1 => "a node is started to join the cluster".to_owned(),
-            count => format!("{count} nodes are started to join the cluster"),
+            1 => "starting a node to join the cluster".to_owned(),
+            count => format!("starting {count} nodes to join the cluster"),
         });
         let joined: Vec<String> =
             self.cluster.join_several(count).await?.iter().map(|n| n.name().to_owned()).collect();
@@ -134,10 +134,10 @@ impl Stage {
 
     async fn leave_one(&self, place: usize) -> Result<(), EngineError> {
         let name = self.cluster.node(place)?.name().to_owned();
-        self.story.tell(format!("{name} is told to leave (SIGTERM)"));
+        self.story.tell(format!("stopping {name} (SIGTERM)"));
         let stopped = self.cluster.stop(place).await?;
         self.story.tell(format!(
-            "{name} left: ended after {} with {}",
+            "{name} left: exited after {} with {}",
             seconds(stopped.took),
             stopped.status
         ));
@@ -149,27 +149,27 @@ impl Stage {
             wait(turn, apart).await;
             self.logs.iter().for_each(|logs| logs.before_kill());
             node.kill();
-            self.story.tell(format!("{} is killed (SIGKILL)", node.name()));
+            self.story.tell(format!("{} killed (SIGKILL)", node.name()));
         }
     }
 
     async fn pause(&self, cast: &Cast, lasts: Duration) {
         let nodes = self.nodes(cast);
         nodes.iter().for_each(|node| node.pause());
-        self.story.tell(format!("{} stand still (SIGSTOP) for {lasts:?}", names(&nodes)));
+        self.story.tell(format!("{} paused (SIGSTOP) for {lasts:?}", names(&nodes)));
         sleep(lasts).await;
         nodes.iter().for_each(|node| node.resume());
-        self.story.tell(format!("{} go on (SIGCONT)", names(&nodes)));
+        self.story.tell(format!("{} resumed (SIGCONT)", names(&nodes)));
     }
 
     async fn cut(&self, cast: &Cast, lasts: Duration, mode: CutMode) {
         let nodes = self.nodes(cast);
-        let how = if mode == CutMode::Stall { "nothing gets through" } else { "connections are reset" };
+        let how = if mode == CutMode::Stall { "connections stall" } else { "connections are reset" };
         let cut = self.cluster.cut(&nodes, mode);
-        self.story.tell(format!("{} cut off from the others for {lasts:?}: {how}", names(&nodes)));
+        self.story.tell(format!("{} partitioned from the others for {lasts:?}: {how}", names(&nodes)));
         sleep(lasts).await;
         self.cluster.heal(cut);
-        self.story.tell(format!("{} reach the others again", names(&nodes)));
+        self.story.tell(format!("{} reconnected to the others", names(&nodes)));
     }
 
     async fn restart(&self, cast: &Cast, apart: Duration) -> Result<(), EngineError> {
@@ -179,7 +179,7 @@ impl Stage {
             self.cluster.stop(place).await?;
             self.cluster.restart(place).await?;
             self.story.tell(format!(
-                "node-{} was restarted: ready again after {}",
+                "node-{} restarted: ready after {}",
                 place + 1,
                 seconds(begun.elapsed())
             ));
@@ -199,8 +199,8 @@ impl Stage {
         }
         let told = match fault {
             ReceiverFault::Down => "is down".to_owned(),
-            ReceiverFault::Fails(status) => format!("answers {status}"),
-            ReceiverFault::Slow(delay) => format!("answers {delay:?} late"),
+            ReceiverFault::Fails(status) => format!("responds with {status}"),
+            ReceiverFault::Slow(delay) => format!("delays responses by {delay:?}"),
         };
         self.story.tell(format!("the receiver {told} for {lasts:?}"));
         sleep(lasts).await;
@@ -211,23 +211,21 @@ impl Stage {
                 ReceiverFault::Slow(_) => receiver.faults().delay(Duration::ZERO),
             }
         }
-        self.story.tell("the receiver is well again".to_owned());
+        self.story.tell("the receiver has recovered".to_owned());
         Ok(())
     }
 
     fn change(&self, change: TargetChange) {
         let Range { start, end } = self.targets.listed();
         let (listed, told) = match change {
-            TargetChange::Add(more) => (start..end + more, format!("{more} targets more are listed")),
+            TargetChange::Add(more) => (start..end + more, format!("{more} targets added")),
             TargetChange::Remove(fewer) => {
-                (start..end.saturating_sub(fewer), format!("{fewer} targets fewer are listed"))
+                (start..end.saturating_sub(fewer), format!("{fewer} targets removed"))
             }
-            TargetChange::Replace(some) => {
-                (start + some..end + some, format!("{some} targets make way for new ones"))
-            }
+            TargetChange::Replace(some) => (start + some..end + some, format!("{some} targets replaced")),
             TargetChange::Churn => {
                 self.targets.churn();
-                (start..end, "series that churn get other names".to_owned())
+                (start..end, "churning series got new identities".to_owned())
             }
         };
         let now = now_ms();
@@ -257,7 +255,7 @@ impl Stage {
         for (turn, node) in self.nodes(cast).iter().enumerate() {
             wait(turn, apart).await;
             node.reconfigure(&text).await?;
-            self.story.tell(format!("{} has another configuration", node.name()));
+            self.story.tell(format!("{} reconfigured", node.name()));
         }
         Ok(())
     }

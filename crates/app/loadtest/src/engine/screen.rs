@@ -106,7 +106,7 @@ fn table(view: &View, events: &[Event]) -> String {
     ];
     lines.extend(view.rows.iter().take(ROWS).map(row));
     if let Some(more) = view.rows.len().checked_sub(ROWS).filter(|more| *more > 0) {
-        lines.push(format!("{more} nodes more"));
+        lines.push(format!("{more} more nodes"));
     }
     let total = View::targets(view);
     lines.push(cells([
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_shows_nodes_totals_and_story_in_its_columns() {
+    fn table_has_nodes_totals_and_events() {
         let expected = "60 targets × 500 series every 2s   01:05 of 01:30
 
 node      state          targets  samples/s   gaps  duplicates       RSS
@@ -219,13 +219,13 @@ total                         31      15.1k      3           0
     }
 
     #[test]
-    fn no_line_is_wider_than_a_terminal() {
+    fn lines_fit_the_terminal_width() {
         let long = vec![Event { at_ms: 0, text: "x".repeat(500) }];
         assert!(table(&view(), &long).lines().all(|l| l.chars().count() <= COLUMNS));
     }
 
     #[test]
-    fn without_a_terminal_the_figures_are_one_line() {
+    fn plain_status_is_one_line() {
         let expected = "01:05  targets 31  samples/s 15.1k  gaps 3  duplicates 0  late 29  [node-1 participant 31, node-2 killed 0]\n";
         assert_eq!(plain(&view()), expected);
     }

@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_does_not_say_in_time_is_what_it_said_last() {
+    fn missing_poll_fields_keep_their_last_values() {
         let mut watch = Watch::default();
         watch.hear(vec![("node-1".to_owned(), answer(&["a", "b"]))]);
         watch.hear(vec![("node-1".to_owned(), Answer::default())]);
@@ -374,22 +374,22 @@ mod tests {
         let stats = ProcessStats::read(std::process::id()).unwrap();
         let next = Answer { process: Some((1, stats)), ..Answer::default() };
         watch.hear(vec![("node-1".to_owned(), next)]);
-        assert_eq!(watch.nodes["node-1"].answer.targets, None, "another process holds nothing yet");
+        assert_eq!(watch.nodes["node-1"].answer.targets, None, "a new process has no targets yet");
     }
 
     #[test]
-    fn flaws_are_put_down_to_the_owner_of_their_time() {
+    fn gaps_and_duplicates_are_attributed_to_the_current_owner() {
         let mut watch = Watch::default();
         watch.hear(vec![("node-1".to_owned(), answer(&["a", "b"])), ("node-2".to_owned(), answer(&[]))]);
         assert_eq!(watch.put_down(live(&[("a", 1, 0), ("b", 0, 0)])), (1, 0));
         watch.hear(vec![("node-1".to_owned(), answer(&["b"])), ("node-2".to_owned(), answer(&["a"]))]);
-        assert_eq!(watch.put_down(live(&[("a", 3, 1), ("b", 0, 0), ("nobody's", 1, 0)])), (4, 1));
+        assert_eq!(watch.put_down(live(&[("a", 3, 1), ("b", 0, 0), ("unowned", 1, 0)])), (4, 1));
         let flaws = |name: &str| (watch.nodes[name].gaps, watch.nodes[name].duplicates);
         assert_eq!((flaws("node-1"), flaws("node-2")), ((1, 0), (2, 1)));
     }
 
     #[test]
-    fn the_state_is_that_of_the_process_before_that_of_the_cluster() {
+    fn process_state_takes_precedence_over_cluster_state() {
         assert_eq!(state(State::Running, Some("participant".to_owned())), "participant");
         assert_eq!(state(State::Running, None), "running");
         assert_eq!(state(State::Stopped(Duration::from_millis(1250)), None), "left in 1.2 s");
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_counted_once_and_not_where_two_list_a_target_for_a_moment() {
+    fn move_is_counted_once_despite_brief_overlap() {
         let mut watch = Watch::default();
         let mut look = |one: &[&str], two: &[&str]| {
             watch.hear(vec![("node-1".to_owned(), answer(one)), ("node-2".to_owned(), answer(two))]);
@@ -407,11 +407,11 @@ mod tests {
             [look(&["a", "b"], &[]), look(&["a", "b"], &["b"]), look(&["a"], &["b"]), look(&["a"], &[])],
             [0, 0, 1, 1]
         );
-        assert_eq!(watch.held_by("node-2"), ["b"], "who does not answer keeps what it had");
+        assert_eq!(watch.held_by("node-2"), ["b"], "an unresponsive node keeps its targets");
     }
 
     #[test]
-    fn the_cost_is_that_since_the_beginning_and_of_all_processes_of_a_node() {
+    fn cost_covers_all_processes_since_the_start() {
         let stats = |cpu_seconds| ProcessStats {
             anonymous_bytes: 0,
             cpu_seconds,
@@ -430,14 +430,14 @@ mod tests {
     }
 
     #[test]
-    fn targets_without_a_sample_for_long_are_late() {
+    fn targets_without_recent_samples_are_late() {
         let mut all = live(&[("a", 0, 0), ("b", 0, 0)]);
         all.insert("c".to_owned(), Live { last_arrival_ms: now_ms(), ..Live::default() });
         assert_eq!(late(&all, Duration::from_secs(60)), 2);
     }
 
     #[test]
-    fn the_longest_wait_for_a_processor_between_two_looks_counts() {
+    fn tracks_the_longest_cpu_wait_between_polls() {
         let waited = |cpu_wait_seconds| ProcessStats {
             anonymous_bytes: 0,
             cpu_seconds: 0.0,
@@ -454,7 +454,7 @@ mod tests {
         assert_eq!(
             standstills.longest,
             Duration::from_secs(50),
-            "what was waited before the first look is another matter"
+            "wait time before the first poll is excluded"
         );
     }
 }

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_are_kept_in_order_of_time_however_they_come() {
+    fn samples_are_sorted_by_timestamp() {
         let mut history = History::new(3);
         for ts in [20, 10, 40, 30] {
             history.keep(sample(ts, 1.0));
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!(
             history.all().map(|s| s.ts_ms).collect::<Vec<_>>(),
             [20, 30, 40],
-            "bounded, the oldest went"
+            "the oldest sample is evicted"
         );
         assert_eq!(history.know(30, 1.0_f64.to_bits()), Known::Same);
         assert_eq!(history.know(30, 2.0_f64.to_bits()), Known::Other);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_are_no_real_samples() {
+    fn staleness_markers_are_not_real_samples() {
         let mut history = History::new(9);
         history.keep(sample(10, 1.0));
         history.keep(Sample { ts_ms: 20, bits: STALE_NAN_BITS, arrival_ms: 21 });

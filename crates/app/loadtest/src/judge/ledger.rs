@@ -197,11 +197,14 @@ mod tests {
 
     fn play(samples: &[(i64, u64)]) -> Vec<Found> {
         let mut ledger = Ledger::new(10, 1000);
-        samples.iter().map(|(ts, bits)| ledger.write(1, 0, *ts, *bits).expect("there is room")).collect()
+        samples
+            .iter()
+            .map(|(ts, bits)| ledger.write(1, 0, *ts, *bits).expect("the ledger has capacity"))
+            .collect()
     }
 
     #[test]
-    fn steady_samples_show_nothing_even_with_jitter() {
+    fn jittered_samples_have_no_anomalies() {
         assert!(
             play(&[(1000, ONE), (2000, ONE), (3400, ONE), (4000, ONE)])
                 .iter()
@@ -210,26 +213,26 @@ mod tests {
     }
 
     #[test]
-    fn missing_steps_are_counted_and_close_samples_are_duplicates() {
+    fn detects_gaps_and_duplicates() {
         let found = play(&[(1000, ONE), (4000, ONE), (4400, ONE)]);
         assert_eq!((found[1].gaps, found[2].duplicate), (2, true));
     }
 
     #[test]
-    fn a_marker_that_is_followed_soon_was_false_and_an_end_is_no_gap() {
+    fn detects_false_markers_and_ignores_ended_series() {
         assert!(play(&[(1000, ONE), (2000, STALE_NAN_BITS), (3000, ONE)])[2].false_stale);
         let ended = play(&[(1000, ONE), (2000, STALE_NAN_BITS), (9000, ONE)])[2];
         assert_eq!((ended.false_stale, ended.gaps), (false, 0));
     }
 
     #[test]
-    fn a_marker_long_after_the_last_sample_is_late() {
+    fn detects_late_markers() {
         assert!(!play(&[(1000, ONE), (3400, STALE_NAN_BITS)])[1].late_stale);
         assert!(play(&[(1000, ONE), (3600, STALE_NAN_BITS)])[1].late_stale);
     }
 
     #[test]
-    fn order_tells_resends_conflicts_and_disorder() {
+    fn order_distinguishes_resends_conflicts_and_disorder() {
         let mut ledger = Ledger::new(10, 1000);
         ledger.write(1, 0, 1000, ONE);
         assert_eq!(ledger.order(1, 1000, ONE), Order::Same);
@@ -239,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_ledger_takes_no_new_series_and_keeps_the_known() {
+    fn full_ledger_rejects_only_new_series() {
         let mut ledger = Ledger::new(1, 1000);
         assert!(ledger.write(1, 0, 1000, ONE).is_some());
         assert!(ledger.write(2, 0, 1000, ONE).is_none());
@@ -248,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn series_that_ended_without_a_marker_are_found() {
+    fn detects_series_that_ended_without_a_marker() {
         let mut ledger = Ledger::new(10, 1000);
         ledger.write(1, 0, 1000, ONE);
         ledger.write(2, 0, 1000, STALE_NAN_BITS);

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_phase_is_learned_through_jitter_and_across_the_wrap() {
+    fn phase_fit_tolerates_jitter_and_wraparound() {
         let jittery = [9_990, 20_010, 30_005, 39_995, 50_000, 60_400];
         let grid = Grid::learn(10_000, jittery.into_iter());
         assert!(grid.phase_ms <= 10 || grid.phase_ms >= 9_990, "{grid:?}");
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_half_an_interval_to_either_side() {
+    fn slots_extend_half_an_interval_each_way() {
         let grid = Grid { interval_ms: 1000, phase_ms: 300 };
         assert_eq!([grid.slot(799), grid.slot(800), grid.slot(1300), grid.slot(1799)], [0, 1, 1, 1]);
         assert_eq!([grid.first_from(300), grid.first_from(301), grid.first_from(1300)], [0, 1, 1]);

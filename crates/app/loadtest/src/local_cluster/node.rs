@@ -63,10 +63,11 @@ impl Node {
         let name = &format!("node-{number}");
         let dir = plan.dir.join(name);
         std::fs::create_dir_all(&dir)
-            .map_err(|source| system(format!("can't make {}", dir.display()), source))?;
-        let held = Port::hold().map_err(|source| system(format!("a port for {name}"), source))?;
+            .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
+        let held =
+            Port::hold().map_err(|source| system(format!("failed to reserve a port for {name}"), source))?;
         let relay = plan.options.relays.then(|| Relay::start(name, &plan.cuts)).transpose();
-        let relay = relay.map_err(|source| system(format!("a relay for {name}"), source))?;
+        let relay = relay.map_err(|source| system(format!("failed to start a relay for {name}"), source))?;
         let first_binary = plan.options.upgrade_from.clone().filter(|_| number <= plan.options.nodes);
         let inner = Inner {
             port: held.number(),
@@ -238,11 +239,12 @@ impl Node {
     pub(crate) fn write_config(&self, text: &str) -> Result<(), ClusterError> {
         let config = self.config();
         std::fs::write(&config, text)
-            .map_err(|source| system(format!("can't write {}", config.display()), source))
+            .map_err(|source| system(format!("failed to write {}", config.display()), source))
     }
 
     fn another_port(&self) -> Result<(), ClusterError> {
-        let held = Port::hold().map_err(|source| system(format!("a port for {}", self.name), source))?;
+        let held = Port::hold()
+            .map_err(|source| system(format!("failed to reserve a port for {}", self.name), source))?;
         let mut inner = self.inner.lock();
         inner.port = held.number();
         inner.held = Some(held);

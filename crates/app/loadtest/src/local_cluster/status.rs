@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_metric_is_summed_over_its_series_only() {
+    fn metric_sum_matches_the_exact_name() {
         let text = "# TYPE a_total counter\na_total{x=\"}1\"} 2\na_total{x=\"2\"} 3 1700000000000\na_total_more 9\na 4\n";
         assert_eq!(metric_sum(text, "a_total"), Some(5.0));
         assert_eq!(metric_sum(text, "a"), Some(4.0));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_and_peers_are_read_in_their_formats() {
+    fn parses_targets_and_peers() {
         let targets: Targets = serde_json::from_str(
             r#"{"status":"success","data":{"activeTargets":[{"discoveredLabels":{"__address__":"h:1"},"labels":{"instance":"a","job":"j"},
                 "scrapePool":"p","scrapeUrl":"http://h:1/metrics","health":"up","lastError":"","owner":"node-2","lastScrape":"2026-01-01T00:00:00Z"}],

@@ -57,7 +57,7 @@ impl LogLoad {
             return Some(format!("{prefix}rotate must be at least 1s"));
         }
         let lines = self.lines(length);
-        (lines > MAX_LINES).then(|| format!("{lines} lines are too many to judge: at most {MAX_LINES}"))
+        (lines > MAX_LINES).then(|| format!("{lines} lines are too many to verify: the limit is {MAX_LINES}"))
     }
 
     fn lines(self, length: Duration) -> usize {
@@ -142,7 +142,7 @@ impl Flow {
     pub(crate) async fn drain(&self) -> Result<(), EngineError> {
         self.progress.stop.store(true, Ordering::Relaxed);
         let Some(writing) = self.writing.lock().take() else { return Ok(()) };
-        writing.await?.map_err(|source| system("can't write log lines".to_owned(), source))?;
+        writing.await?.map_err(|source| system("failed to write log lines".to_owned(), source))?;
         self.receiver.faults().heal();
         let (mut last, mut since) = (0, Instant::now());
         while last < self.written() && since.elapsed() < PATIENCE {

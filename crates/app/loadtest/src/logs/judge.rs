@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_missing_doubled_or_late() {
+    fn counts_missing_duplicate_and_out_of_order_lines() {
         let judge = Judge::new(2, 6);
         let text = |number| {
             let mut text = String::new();

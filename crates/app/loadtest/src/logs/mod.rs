@@ -55,7 +55,7 @@ impl LogLines {
     pub fn check(&self) -> Result<(), BadLogLines> {
         let bad = |text: String| Err(BadLogLines(text));
         if self.length < Duration::from_secs(10) || self.outage > self.length / 2 {
-            return bad("--for must be at least 10s, and twice the --outage".to_owned());
+            return bad("--for must be at least 10s and at least twice --outage".to_owned());
         }
         self.load().problem(self.length, "--").map_or(Ok(()), bad)
     }
@@ -114,7 +114,7 @@ pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport,
         ..ClusterOptions::new(options.binary.clone(), flow.configuration())
     };
     let cluster = LocalCluster::start(cluster).await?;
-    eprintln!("{} lines a second to {} files for {:?}", lines.rate, lines.files, lines.length);
+    eprintln!("writing {} lines per second to {} files for {:?}", lines.rate, lines.files, lines.length);
     flow.begin(&cluster.nodes());
     let mut run = Run { cluster, flow, cpu_seconds: 0.0, peak_rss_bytes: 0 };
     let interrupted = tokio::select! {
@@ -148,31 +148,31 @@ impl Run<'_> {
         let tell = |text: &str| eprintln!("after {written} lines: {text}");
         match step {
             Step::Reload => {
-                tell("the collector loads its configuration again");
+                tell("reloading the collector's configuration");
                 node.reload().await.map_err(|error| ClusterError::Reload {
                     name: node.name().to_owned(),
                     reason: error.to_string(),
                 })?;
             }
             Step::Restart => {
-                tell("the collector is restarted (SIGTERM)");
+                tell("restarting the collector (SIGTERM)");
                 self.spent(&node);
                 self.cluster.stop(0).await?;
                 self.cluster.restart(0).await?;
             }
             Step::Away => {
-                tell("the receiver answers 503");
+                tell("the receiver responds with 503");
                 self.flow
                     .receiver()
                     .faults()
                     .fail(Failure { status: 503, retry_after: None }, Lasts::UntilHealed);
             }
             Step::Back => {
-                tell("the receiver is well again");
+                tell("the receiver has recovered");
                 self.flow.receiver().faults().heal();
             }
             Step::Kill => {
-                tell("the collector is killed (SIGKILL) and started again");
+                tell("killing (SIGKILL) and restarting the collector");
                 self.flow.before_kill();
                 self.spent(&node);
                 node.kill();

@@ -68,7 +68,7 @@ impl LogReport {
 
     /// Renders the counts and the locations of missing lines.
     pub(crate) fn table(&self) -> String {
-        let names = ["written", "received", "lost", "doubled", "out of order"].map(str::to_owned);
+        let names = ["written", "received", "lost", "duplicates", "out of order"].map(str::to_owned);
         let counts = [
             self.written,
             self.received,
@@ -87,12 +87,12 @@ impl LogReport {
     }
 
     pub(crate) fn verdict(&self) -> String {
-        let far = if self.interrupted { ", as far as it went: it was interrupted" } else { "" };
+        let far = if self.interrupted { " (interrupted)" } else { "" };
         let found = [
             (self.lost, "are missing"),
-            (self.doubled_before_kill, "came twice although nobody was killed"),
-            (self.doubled_otherwise, "came twice with different times"),
-            (self.foreign, "are not as they were written"),
+            (self.doubled_before_kill, "were duplicated without a kill"),
+            (self.doubled_otherwise, "were duplicated with different timestamps"),
+            (self.foreign, "do not match any written line"),
         ];
         let found: Vec<_> = found
             .iter()
@@ -111,7 +111,8 @@ impl fmt::Display for LogReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:.0} s, {} files, rotated {} times; the collector took {:.3} cores, {:.2} µs a line, {} MiB at most\n",
+            "{:.0} s, {} files, rotated {} times; the collector used {:.3} cores, {:.2} µs per line, {} \
+             MiB peak RSS\n",
             self.seconds,
             self.files,
             self.rotated,

@@ -21,7 +21,7 @@ pub static CASES: &[Case] = &[
     Case { name: "plain", about: "8 groups of targets with the same values", bound: 1.0, change: |_| {} },
     Case {
         name: "changing",
-        about: "1 % of the targets change their layout every scrape",
+        about: "1% of the targets change their layout every scrape",
         bound: 1.5,
         change: |options| {
             options.targets.groups = 100;
@@ -30,7 +30,7 @@ pub static CASES: &[Case] = &[
     },
     Case {
         name: "labels",
-        about: "label sets of 200 bytes, as pods have them",
+        about: "pod-style label sets of 200 bytes",
         bound: 1.5,
         change: |options| options.targets.more_label_bytes = 150,
     },
@@ -42,13 +42,13 @@ pub static CASES: &[Case] = &[
     },
     Case {
         name: "distinct",
-        about: "every target has values of its own",
+        about: "every target has distinct values",
         bound: 1.5,
         change: |options| options.targets.groups = options.targets.targets.min(1024),
     },
     Case {
         name: "shuffled",
-        about: "lines in another order every scrape",
+        about: "lines are reordered every scrape",
         bound: 2.0,
         change: |options| options.targets.shuffle = true,
     },
@@ -136,7 +136,7 @@ mod tests {
     use crate::targets::TargetOptions;
 
     #[test]
-    fn each_case_differs_from_the_plain_one_and_has_a_name_of_its_own() {
+    fn cases_have_unique_names_and_differ_from_plain() {
         let second = std::time::Duration::from_secs(1);
         let plain = CompareOptions::new(
             TargetOptions { targets: 100, series: 1000, ..TargetOptions::default() },
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cost_is_that_of_a_scraped_sample() {
+    fn cost_is_per_scraped_sample() {
         let measured = Measured {
             agent: "collector".to_owned(),
             seconds: 10.0,

@@ -65,10 +65,10 @@ pub enum CompareError {
         source: std::io::Error,
     },
     /// A comparison needs an agent.
-    #[error("there is no agent to measure: give the path of at least one")]
+    #[error("no agent to measure: pass the path of at least one")]
     NoAgent,
     /// A measurement task panicked or was cancelled.
-    #[error("a measurement broke off: {0}")]
+    #[error("a measurement was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
@@ -142,9 +142,10 @@ async fn measure(
     share: u64,
     progress: fn(&str),
 ) -> Result<Measured, CompareError> {
-    let dir = tempfile::tempdir().map_err(|source| system("a temporary directory", source))?;
+    let dir =
+        tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
     let receiver =
-        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("a port for the sink", source))?;
+        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("failed to start the sink", source))?;
     let process = start(&agent, dir.path().to_owned(), &targets, &receiver, &options).await?;
     progress(&format!("{}: ready, warming up for {:?}", agent.name, options.warmup));
     tokio::time::sleep(options.warmup).await;
@@ -154,7 +155,7 @@ async fn measure(
     let after = Figures::take(&process, &receiver, &targets)?;
     let figures = after.since(&before, &agent.name, &options, share, rss_bytes);
     let stopped = process.stop(STOP_WITHIN).await?;
-    progress(&format!("{}: ended after {:?} with {}", agent.name, stopped.took, stopped.status));
+    progress(&format!("{}: exited after {:?} with {}", agent.name, stopped.took, stopped.status));
     Ok(figures)
 }
 
@@ -169,7 +170,7 @@ pub(super) async fn start(
     receiver: &Receiver,
     options: &CompareOptions,
 ) -> Result<Process, CompareError> {
-    let port = Port::hold().map_err(|source| system("a port for the agent", source))?;
+    let port = Port::hold().map_err(|source| system("failed to reserve a port for the agent", source))?;
     let config = dir.join(agent.config_file);
     let log = dir.join("log");
     let job = Job {
@@ -183,7 +184,7 @@ pub(super) async fn start(
         relabel_rules: options.relabel_rules,
     };
     std::fs::write(&job.config, (agent.config)(&job))
-        .map_err(|source| system("the agent's configuration", source))?;
+        .map_err(|source| system("failed to write the agent's configuration", source))?;
     let mut command = Command::new(&agent.binary);
     command.args((agent.arguments)(&job)).args(&agent.extra);
     let number = port.number();
@@ -214,7 +215,7 @@ pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
             log: process.log_tail(),
         }
         .into(),
-        None => system(&format!("the cost of {}", process.name()), source),
+        None => system(&format!("failed to read the resource usage of {}", process.name()), source),
     })
 }
 

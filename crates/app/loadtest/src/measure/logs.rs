@@ -217,7 +217,10 @@ impl Reader {
         let (mut heard, mut stats) = (begun, self.stats()?);
         while heard == begun || heard.elapsed() < QUIET {
             if begun.elapsed() > READ_WITHIN {
-                return Err(format!("it sends nothing, or has no end: {}", self.process.log_tail()));
+                return Err(format!(
+                    "the agent sent nothing or did not finish in time: {}",
+                    self.process.log_tail()
+                ));
             }
             sleep(Duration::from_millis(100)).await;
             if let Some(last) = sink.0.lock().filter(|last| *last > heard) {
@@ -236,7 +239,7 @@ impl Reader {
         if sent >= lines as f64 {
             return Ok(());
         }
-        Err(format!("only {sent} of {lines} lines are sent: {}", self.process.log_tail()))
+        Err(format!("only {sent} of {lines} lines were sent: {}", self.process.log_tail()))
     }
 }
 
@@ -262,7 +265,7 @@ pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures
     let reader = Reader::start(agent, folder.path(), glob, format!("http://{}", server.address())).await?;
     let read = reader.is_done(&sink).await?;
 
-    eprintln!("{}: {} lines a second for {} s", agent.name, options.rate, options.seconds);
+    eprintln!("{}: {} lines per second for {} s", agent.name, options.rate, options.seconds);
     let before = reader.stats()?;
     // An interval keeps the rate steady regardless of how long writing takes.
     let mut ticks = tokio::time::interval(Duration::from_millis(100));

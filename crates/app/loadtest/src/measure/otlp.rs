@@ -252,7 +252,11 @@ impl Way {
         let begun = Instant::now();
         while self.under_way() > most {
             if begun.elapsed() > WITHIN {
-                return Err(format!("{} items do not arrive: {}", self.under_way(), self.process.log_tail()));
+                return Err(format!(
+                    "{} items did not arrive: {}",
+                    self.under_way(),
+                    self.process.log_tail()
+                ));
             }
             sleep(Duration::from_millis(1)).await;
         }
@@ -298,7 +302,7 @@ pub async fn pass_otlp(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Re
     way.until_under_way(0).await?;
     let passed = way.stats()?;
 
-    eprintln!("{}, {}: {} a second for {} s", agent.name, case.name(), load.rate, load.seconds);
+    eprintln!("{}, {}: {} per second for {} s", agent.name, case.name(), load.rate, load.seconds);
     let requests = load.rate / REQUEST;
     let mut ticks = interval(Duration::from_secs(1) / requests.max(1) as u32);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);

@@ -52,9 +52,10 @@ pub async fn withstand(
     progress: fn(&str),
 ) -> Result<Withstood, CompareError> {
     let targets = Targets::start(options.targets.clone()).await?;
-    let dir = tempfile::tempdir().map_err(|source| system("a temporary directory", source))?;
+    let dir =
+        tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
     let receiver =
-        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("a port for the sink", source))?;
+        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("failed to start the sink", source))?;
     let process = start(agent, dir.path().to_owned(), &targets, &receiver, options).await?;
     progress(&format!("ready, warming up for {:?}", options.warmup));
     tokio::time::sleep(options.warmup).await;
@@ -71,7 +72,7 @@ pub async fn withstand(
     let after = stats(&process)?;
     let samples = scraped() - scraped_before;
     let disk_bytes = bytes_below(dir.path());
-    progress("the receiver is well again");
+    progress("the receiver has recovered");
     receiver.faults().heal();
     let healed = Instant::now();
     // Allow one second of samples to be in flight.

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_stand_under_their_heads_and_nothing_measured_is_a_dash() {
+    fn columns_are_aligned_and_missing_values_are_dashes() {
         let some = Measured {
             agent: "one".to_owned(),
             seconds: 10.0,

@@ -98,14 +98,14 @@ mod tests {
     const BUSY: Failure = Failure { status: 503, retry_after: None };
 
     #[test]
-    fn a_failure_lasts_for_its_requests() {
+    fn failure_lasts_for_a_number_of_requests() {
         let faults = Faults::default();
         faults.fail(BUSY, Lasts::Requests(2));
         assert_eq!([faults.next(), faults.next(), faults.next()], [Some(BUSY), Some(BUSY), None]);
     }
 
     #[test]
-    fn a_failure_lasts_until_its_time_or_until_healed() {
+    fn failure_ends_at_its_deadline_or_when_healed() {
         let faults = Faults::default();
         faults.fail(BUSY, Lasts::For(Duration::ZERO));
         assert_eq!(faults.next(), None);

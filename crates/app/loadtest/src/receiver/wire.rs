@@ -148,7 +148,7 @@ mod tests {
     ];
 
     #[test]
-    fn a_request_is_read_as_it_was_written() {
+    fn decodes_labels_and_samples() {
         let all: Vec<Series<'_>> = series(REQUEST).collect::<Result<_, _>>().unwrap();
         assert_eq!(all.len(), 1);
         assert_eq!(all[0].labels().collect::<Result<Vec<_>, _>>().unwrap(), [("a", "b")]);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_is_an_error_or_a_whole_prefix_and_never_a_panic() {
+    fn truncated_request_is_an_error_or_a_valid_prefix() {
         let inner = 43;
         for end in 1..REQUEST.len() {
             let result = count(&REQUEST[..end]);
@@ -175,9 +175,9 @@ mod tests {
     }
 
     #[test]
-    fn absurd_lengths_and_numbers_are_refused() {
+    fn invalid_lengths_and_varints_are_rejected() {
         assert!(count(&[0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]).is_err(), "longer than the request");
-        assert!(count(&[0xff; 16]).is_err(), "a varint without an end");
+        assert!(count(&[0xff; 16]).is_err(), "unterminated varint");
         assert!(count(&[0x0b]).is_err(), "groups are not used");
     }
 }

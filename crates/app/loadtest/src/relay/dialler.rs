@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_found_as_the_one_that_dialled() {
+    fn finds_the_process_that_owns_a_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let to = listener.local_addr().unwrap();
         let dialled = TcpStream::connect(to).unwrap();

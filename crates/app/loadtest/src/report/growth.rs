@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_of_the_three_may_sway_and_none_may_double() {
+    fn allows_small_growth_but_not_doubling() {
         let warm = Footprint { rss_bytes: 80 << 20, descriptors: 700, disk_bytes: 0 };
         assert!(warm.allows(Footprint { rss_bytes: 90 << 20, descriptors: 780, disk_bytes: 4096 }));
         assert!(!warm.allows(Footprint { rss_bytes: 160 << 20, ..warm }));

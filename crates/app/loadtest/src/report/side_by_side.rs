@@ -6,7 +6,7 @@ use super::{NodeCost, Report};
 /// A row each for the collector and for Alloy, without a newline at its end.
 #[must_use]
 pub fn side_by_side(collector: &Report, alloy: &Report) -> String {
-    let head = ["", "slots", "gaps", "worst", "double", "refused", "markers", "µs/sample", "peak RSS"];
+    let head = ["", "slots", "gaps", "worst", "dupes", "rejected", "markers", "µs/sample", "peak RSS"];
     let rows = [head.map(str::to_owned), row("collector", collector), row("Alloy", alloy)];
     columns(&rows).join("\n")
 }
@@ -36,7 +36,7 @@ mod tests {
     use crate::report::Figures;
 
     #[test]
-    fn losses_and_costs_stand_under_each_other() {
+    fn renders_losses_and_costs_of_both_runs() {
         let report = |gaps: u64, cpu_seconds| Report {
             total: Figures { slots: 900, gaps, longest_gap_ms: 1_000 * gaps as i64, ..Figures::default() },
             nodes: [64_u64, 32]
@@ -49,9 +49,9 @@ mod tests {
                 .into(),
             ..Report::default()
         };
-        let expected = "           slots  gaps   worst  double  refused  markers  µs/sample  peak RSS
-collector    900     0       -       0        0        0       0.50    64 MiB
-Alloy        900    50  50.0 s       0        0        0       5.00    64 MiB";
+        let expected = "           slots  gaps   worst  dupes  rejected  markers  µs/sample  peak RSS
+collector    900     0       -      0         0        0       0.50    64 MiB
+Alloy        900    50  50.0 s      0         0        0       5.00    64 MiB";
         assert_eq!(side_by_side(&report(0, 0.25), &report(50, 2.5)), expected);
     }
 }

@@ -20,7 +20,7 @@ pub fn table(report: &Report) -> String {
     lines.extend(report.logs.iter().map(|logs| format!("\nlog lines\n{}", logs.table())));
     if report.unjudged_samples > 0 {
         lines.push(format!(
-            "{} samples were not judged: more series than can be remembered; lower --churn",
+            "{} samples were not verified: the series limit was exceeded; lower --churn",
             report.unjudged_samples
         ));
     }
@@ -45,7 +45,7 @@ fn standstill(report: &Report) -> Option<String> {
     let seconds = seconds(report.stood_still_ms as f64);
     let much = 3 * report.stood_still_ms as i64 > report.interval_ms && report.stood_still_ms > 0;
     much.then(|| {
-        format!("this machine was too busy: a process waited {seconds} for a processor, which may be why")
+        format!("this machine was overloaded: a process waited {seconds} for a CPU, which may be the cause")
     })
 }
 
@@ -53,24 +53,14 @@ fn head(report: &Report) -> String {
     let received = &report.receiver;
     let per_sample = received.wire_bytes as f64 / received.samples.max(1) as f64;
     format!(
-        "{}: {:.0} s, {} targets, {} series, {} samples in {} requests, {per_sample:.1} bytes a sample\n",
+        "{}: {:.0} s, {} targets, {} series, {} samples in {} requests, {per_sample:.1} bytes per sample\n",
         report.scenario, report.seconds, report.targets, report.series, received.samples, received.accepted
     )
 }
 
 fn steps(report: &Report) -> Vec<String> {
     let head = [
-        "step",
-        "at",
-        "took",
-        "taken over",
-        "slots",
-        "gaps",
-        "worst",
-        "double",
-        "refused",
-        "markers",
-        "moved",
+        "step", "at", "took", "takeover", "slots", "gaps", "worst", "dupes", "rejected", "markers", "moved",
         "",
     ];
     let mut rows = vec![head.map(str::to_owned)];
@@ -105,7 +95,7 @@ fn step(step: &StepReport) -> [String; 12] {
         figures.refused_samples.to_string(),
         (figures.missing_markers + figures.false_markers).to_string(),
         figures.moved.to_string(),
-        if step.kept() { "kept".to_owned() } else { "BROKEN".to_owned() },
+        if step.kept() { "held".to_owned() } else { "VIOLATED".to_owned() },
     ]
 }
 
@@ -128,7 +118,7 @@ fn growth(nodes: &[Growth]) -> Vec<String> {
 }
 
 fn nodes(nodes: &[NodeCost]) -> Vec<String> {
-    let head = ["node", "at the end", "targets", "samples/s", "CPU s", "µs/sample", "cores", "RSS", "peak"];
+    let head = ["node", "state", "targets", "samples/s", "CPU s", "µs/sample", "cores", "RSS", "peak"];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(nodes.iter().map(node));
     columns(&rows)
@@ -196,14 +186,14 @@ fn verdict(report: &Report) -> String {
         report.growth.iter().map(|node| node.steady).chain(report.logs.iter().map(|logs| logs.passed));
     let promises = promises.map(|promise| promise.kept).chain(others);
     let (all, kept) = (promises.clone().count(), promises.filter(|kept| *kept).count());
-    let far = if report.interrupted { ", as far as it went: it was interrupted" } else { "" };
+    let far = if report.interrupted { " (interrupted)" } else { "" };
     if let Some(error) = &report.error {
-        return format!("FAILED: {kept} of {all} promises kept until it broke off: {error}");
+        return format!("FAILED: {kept} of {all} guarantees held until the run was aborted: {error}");
     }
     match (report.passed, report.total.slots) {
         (_, 0) => format!("FAILED: nothing was scraped{far}"),
-        (true, _) => format!("PASSED: {kept} of {all} promises kept{far}"),
-        (false, _) => format!("FAILED: {kept} of {all} promises kept{far}"),
+        (true, _) => format!("PASSED: {kept} of {all} guarantees held{far}"),
+        (false, _) => format!("FAILED: {kept} of {all} guarantees held{far}"),
     }
 }
 
@@ -295,50 +285,48 @@ mod tests {
     }
 
     #[test]
-    fn what_was_broken_is_told_with_the_worst_targets() {
+    fn violations_are_listed_with_the_worst_targets() {
         let expected = "\
-kill: 60 s, 60 targets, 30300 series, 0 samples in 0 requests, 0.0 bytes a sample
+kill: 60 s, 60 targets, 30300 series, 0 samples in 0 requests, 0.0 bytes per sample
 
-step            at  took  taken over  slots  gaps  worst  double  refused  markers  moved
-start        00:00     -           -    900     0      -       0        0        0     20    kept
-kill node-1  00:45     -       1.3 s    900     4  8.0 s       0        0        0     20  BROKEN
-total                  -           -    900     4  8.0 s       0        0        0     20
+step            at  took  takeover  slots  gaps  worst  dupes  rejected  markers  moved
+start        00:00     -         -    900     0      -      0         0        0     20      held
+kill node-1  00:45     -     1.3 s    900     4  8.0 s      0         0        0     20  VIOLATED
+total                  -         -    900     4  8.0 s      0         0        0     20
 
-node    at the end  targets  samples/s  CPU s  µs/sample  cores     RSS    peak
-node-1      killed        -      10.0k   0.90       2.00  0.020  21 MiB  22 MiB
+node     state  targets  samples/s  CPU s  µs/sample  cores     RSS    peak
+node-1  killed        -      10.0k   0.90       2.00  0.020  21 MiB  22 MiB
 
 kill at 00:45: 4 gaps of a target that is hit, 3 allowed, from 45.0 s to 52.0 s
   target-00007: 4 gaps (4 never scraped, 0 lost), 0 duplicates, 0 partial; missed at [5, 6]
-FAILED: 2 of 3 promises kept";
+FAILED: 2 of 3 guarantees held";
         assert_eq!(table(&report()), expected);
         let busy = Report { interval_ms: 1_000, stood_still_ms: 1_234, ..report() };
         let text = table(&busy);
         let [.., why, _] = &text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
         assert_eq!(
             *why,
-            "this machine was too busy: a process waited 1.2 s for a processor, which may be why"
+            "this machine was overloaded: a process waited 1.2 s for a CPU, which may be the cause"
         );
     }
 
     #[test]
-    fn an_interrupted_run_and_one_without_slots_say_so() {
+    fn result_line_reports_interrupted_empty_and_aborted_runs() {
         let mut report = report();
         report.steps.pop();
         (report.passed, report.interrupted) = (true, true);
-        assert!(
-            table(&report).ends_with("PASSED: 1 of 1 promises kept, as far as it went: it was interrupted")
-        );
+        assert!(table(&report).ends_with("PASSED: 1 of 1 guarantees held (interrupted)"));
         (report.passed, report.interrupted, report.total) = (false, false, Figures::default());
         assert!(table(&report).ends_with("FAILED: nothing was scraped"));
         report.error = Some("node-2: still running".to_owned());
         assert!(
             table(&report)
-                .ends_with("FAILED: 1 of 1 promises kept until it broke off: node-2: still running")
+                .ends_with("FAILED: 1 of 1 guarantees held until the run was aborted: node-2: still running")
         );
     }
 
     #[test]
-    fn rates_are_short() {
+    fn rates_use_unit_prefixes() {
         assert_eq!([0.0, 9_999.0, 15_120.0, 2_500_000.0].map(short), ["0", "9999", "15.1k", "2.5M"]);
     }
 }

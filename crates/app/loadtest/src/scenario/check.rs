@@ -66,7 +66,7 @@ fn whole(scenario: &Scenario) -> Vec<Problem> {
     let nodes = scenario.nodes();
     let mut problems = Vec::new();
     if !(1..=MAX_NODES).contains(&nodes) {
-        problems.push(format!("nodes: {nodes}: a cluster on one machine has 1 to {MAX_NODES}"));
+        problems.push(format!("nodes: {nodes}: must be from 1 to {MAX_NODES} on one machine"));
     }
     if scenario.interval() < LEAST_INTERVAL {
         problems.push(format!("interval: {:?}: must be at least {LEAST_INTERVAL:?}", scenario.interval()));
@@ -80,28 +80,29 @@ fn whole(scenario: &Scenario) -> Vec<Problem> {
 }
 
 fn in_order(step: &Step, before: Duration) -> Option<String> {
-    (step.at < before)
-        .then(|| format!("at: {:?}: the step before is at {before:?}; put steps in order of time", step.at))
+    (step.at < before).then(|| {
+        format!("at: {:?}: the previous step is at {before:?}; list steps in chronological order", step.at)
+    })
 }
 
 /// Validates a step independently of the others.
 fn alone(step: &Step, scenario: &Scenario) -> Option<String> {
     let word = step.action.word();
     match &step.action {
-        Action::Join(0) => Some("join: 0: give how many nodes join, at least 1".to_owned()),
+        Action::Join(0) => Some("join: 0: the number of nodes must be at least 1".to_owned()),
         Action::Pause(_, lasts) | Action::Cut(_, lasts, _) | Action::Receiver(_, lasts)
             if lasts.is_zero() =>
         {
-            Some(format!("{word}: `for` must be longer than 0s: it says how long the fault lasts"))
+            Some(format!("{word}: `for` must be longer than 0s: it sets the duration of the fault"))
         }
         Action::Receiver(ReceiverFault::Fails(status), _) if !(400..=599).contains(status) => {
-            Some(format!("receiver: status: {status}: an error has a status from 400 to 599, such as 503"))
+            Some(format!("receiver: status: {status}: must be a status from 400 to 599, such as 503"))
         }
         Action::Targets(TargetChange::Add(0) | TargetChange::Remove(0) | TargetChange::Replace(0)) => {
-            Some("targets: give how many, at least 1".to_owned())
+            Some("targets: the number of targets must be at least 1".to_owned())
         }
         Action::Targets(TargetChange::Churn) if scenario.load.churn.is_none() => Some(
-            "targets: churn: no series churn; say which share does at the top: `targets: {churn: 10%}`"
+            "targets: churn: no series churn; set the share at the top level: `targets: {churn: 10%}`"
                 .to_owned(),
         ),
         _ => None,
@@ -119,7 +120,8 @@ fn in_time(step: &Step, scenario: &Scenario) -> Option<String> {
     let length = scenario.length();
     (step.line > 0 && length < least).then(|| {
         format!(
-            "{} at {:?}: its effects may last until {least:?}, but the whole ends after {length:?}; let it take longer with `for: {}s` (--for)",
+            "{} at {:?}: its effects may last until {least:?}, but the scenario ends after {length:?}; \
+             extend it with `for: {}s` (--for)",
             step.action.word(),
             step.at,
             least.as_secs_f64().ceil()
@@ -135,7 +137,8 @@ fn story_in_time(scenario: &Scenario) -> Option<String> {
     let quarter = told().map(|step| scenario.over(step) - step.at).max()? + scenario.interval();
     let least = (4 * quarter).as_secs_f64().ceil();
     Some(format!(
-        "--for must be at least {least}s with this interval: a quarter of it has to hold the detection of a crash and some intervals"
+        "--for must be at least {least}s with this interval: each quarter must cover crash detection and \
+         a few intervals"
     ))
 }
 
@@ -161,7 +164,7 @@ impl Expected {
                 self.started += more;
                 (self.running > MAX_NODES).then(|| {
                     format!(
-                        "join: there would be {} nodes; a cluster on one machine has {MAX_NODES} at most",
+                        "join: there would be {} nodes; the limit on one machine is {MAX_NODES}",
                         self.running
                     )
                 })
@@ -184,7 +187,8 @@ impl Expected {
             }
             Action::Targets(TargetChange::Remove(fewer)) => {
                 let short = *fewer >= self.targets;
-                let text = format!("targets: remove: {fewer}: there are {}, and one must stay", self.targets);
+                let text =
+                    format!("targets: remove: {fewer}: there are {}, and one must remain", self.targets);
                 self.targets = self.targets.saturating_sub(*fewer);
                 short.then_some(text)
             }
@@ -206,7 +210,7 @@ impl Expected {
     fn start_again(&mut self, number: usize) -> Option<String> {
         let Some(place) = self.gone.iter().position(|gone| *gone == number) else {
             return Some(format!(
-                "start_again: no step before has ended node-{number} by its number, as `kill: {number}` does"
+                "start_again: no earlier step stops node-{number} by number, as `kill: {number}` does"
             ));
         };
         self.gone.remove(place);
@@ -217,11 +221,12 @@ impl Expected {
     fn there(&self, word: &str, node: Choice) -> Option<String> {
         match node {
             Choice::Node(number) if number > self.started => Some(format!(
-                "{word}: there is no node-{number} yet: {} were started until then; nodes are numbered from 1 on",
+                "{word}: node-{number} does not exist yet: {} have been started by then; nodes are \
+                 numbered from 1",
                 self.started
             )),
             Choice::Node(number) if self.gone.contains(&number) => {
-                Some(format!("{word}: node-{number} is gone by then; pick another"))
+                Some(format!("{word}: node-{number} has been stopped by then; select another node"))
             }
             _ => None,
         }
@@ -230,8 +235,8 @@ impl Expected {
     fn enough(&self, word: &str, count: usize, must_stay: usize) -> Option<String> {
         let enough = count + must_stay <= self.running;
         (!enough).then(|| match must_stay {
-            0 => format!("{word}: {count} nodes: only {} run then", self.running),
-            _ => format!("{word}: {count} of {} nodes: one must stay, to take over", self.running),
+            0 => format!("{word}: {count} nodes: only {} are running at that time", self.running),
+            _ => format!("{word}: {count} of {} nodes: one must remain to take over", self.running),
         })
     }
 }

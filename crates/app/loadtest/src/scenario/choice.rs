@@ -106,7 +106,7 @@ fn choice<E: serde::de::Error>(text: &str) -> Result<Choice, E> {
         number => {
             let number = number.strip_prefix("node-").unwrap_or(number).parse().ok().filter(|n| *n > 0);
             number.map(Choice::Node).ok_or_else(|| {
-                E::custom(format!("{text:?} is no node: write its number from 1 on, oldest, newest or any"))
+                E::custom(format!("{text:?} is not a node: use a number from 1, oldest, newest or any"))
             })
         }
     }
@@ -155,7 +155,8 @@ impl<'de> Visitor<'de> for PickedVisitor {
         let count = count.unwrap_or(1);
         if count == 0 || (count > 1 && matches!(node, Choice::Node(_))) {
             return Err(A::Error::custom(
-                "count must be at least 1, and 1 for a node that is named; pick oldest, newest or any for several",
+                "count must be at least 1, and exactly 1 for a numbered node; use oldest, newest or any \
+                 to select several",
             ));
         }
         Ok(Picked { node, count, apart: apart.unwrap_or_default() })
@@ -167,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_chosen_one_is_among_those_that_run_and_any_follows_the_seed() {
+    fn selects_running_nodes_and_any_is_seeded() {
         let running = [2, 3, 5];
         assert_eq!(Choice::Node(3).among(&running, 1, 0), Some(1));
         assert_eq!(Choice::Node(4).among(&running, 1, 0), None);
@@ -179,6 +180,6 @@ mod tests {
         let any = |seed| (0..20).map(|turn| Choice::Any.among(&running, seed, turn)).collect::<Vec<_>>();
         assert_eq!(any(1), any(1));
         assert_ne!(any(1), any(2));
-        assert!((0..3).all(|place| any(1).contains(&Some(place))), "everybody's turn comes");
+        assert!((0..3).all(|place| any(1).contains(&Some(place))), "every node is selected eventually");
     }
 }

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plan_is_a_valid_scenario_with_one_kill_and_a_baseline_after_twenty_minutes() {
+    fn endurance_scenario_is_valid_with_one_kill_and_a_baseline() {
         let plan = Scenario::endurance(Duration::from_secs(7200), &Load::default(), 5_000);
         assert_eq!(crate::scenario::check(&plan), []);
         assert_eq!(plan.steps.iter().filter(|step| step.action.is_fault()).count(), 1);

@@ -29,10 +29,11 @@ const MAX_BYTES: u64 = 1 << 20;
 pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
     let file = path.display().to_string();
     let told = |text: String| ScenarioError { file: file.clone(), problems: vec![Problem { line: 0, text }] };
-    let length = std::fs::metadata(path).map_err(|error| told(format!("can't read it: {error}")))?.len();
+    let length =
+        std::fs::metadata(path).map_err(|error| told(format!("failed to read the file: {error}")))?.len();
     if length > MAX_BYTES {
         return Err(told(format!(
-            "it has {length} bytes, more than the {MAX_BYTES} that a scenario may have; is it the right file?"
+            "the file has {length} bytes, more than the limit of {MAX_BYTES} for a scenario; check the path"
         )));
     }
     let text = read_text(path).map_err(told)?;
@@ -73,9 +74,9 @@ fn problem(error: &Error) -> Problem {
     let line = error.location().map_or(0, |location| location.line());
     let text = match error {
         Error::SerdeUnknownField { field, expected, .. } => unknown("key", field, expected),
-        Error::SerdeUnknownVariant { variant, expected, .. } => unknown("word", variant, expected),
+        Error::SerdeUnknownVariant { variant, expected, .. } => unknown("value", variant, expected),
         Error::SerdeMissingField { field, .. } => format!("`{field}` is missing"),
-        Error::Eof { .. } => "the file ends too soon; a scenario has at least `steps`".to_owned(),
+        Error::Eof { .. } => "unexpected end of file; a scenario needs at least `steps`".to_owned(),
         Error::Message { msg, .. } => msg.clone(),
         Error::SerdeInvalidType { unexpected, expected, .. } => {
             format!("found {unexpected}, expected {expected}")
@@ -92,7 +93,7 @@ fn problem(error: &Error) -> Problem {
 fn unknown(what: &str, found: &str, expected: &[&str]) -> String {
     let near = nearest(expected.iter().map(|known| (found, *known)));
     near.map_or_else(
-        || format!("unknown {what} `{found}`; known here: {}", expected.join(", ")),
+        || format!("unknown {what} `{found}`; expected one of: {}", expected.join(", ")),
         |near| format!("unknown {what} `{found}`; {near}"),
     )
 }
@@ -239,7 +240,7 @@ impl Whole {
         if self.targets.series.is_some() && self.targets.mix.is_some() {
             problems.push(Problem {
                 line: 0,
-                text: "targets: `series` and `mix` both say how large targets are; keep one".to_owned(),
+                text: "targets: `series` and `mix` are mutually exclusive; remove one".to_owned(),
             });
         }
         let mut steps = Vec::new();
@@ -264,19 +265,24 @@ impl Whole {
 
 impl Entry {
     fn step(self, line: u64) -> Result<Step, String> {
-        let at = self
-            .at
-            .ok_or("the step has no `at`: say when it happens, from the first samples on, such as at: 15s")?;
+        let at =
+            self.at.ok_or("the step has no `at`: set its time since the first samples, such as at: 15s")?;
         let (allow, detection) = (self.allow, self.detection);
         let mut actions = self.actions()?;
         match (actions.pop(), actions.len()) {
             (Some(action), 0) => Ok(Step { at, action, allow, detection, line }),
             (None, _) => {
-                Err("the step does nothing: give it one of join, leave, kill, pause, cut, restart, receiver, targets, configure, start_again".to_owned())
+                Err("the step has no action: add one of join, leave, kill, pause, cut, restart, receiver, \
+                     targets, configure, start_again"
+                    .to_owned())
             }
             (Some(last), _) => {
                 let words: Vec<&str> = actions.iter().chain([&last]).map(Action::word).collect();
-                Err(format!("the step does several things, {}: make a step of each, with the same `at` if you like", words.join(" and ")))
+                Err(format!(
+                    "the step has several actions, {}: use one step per action; steps may share the same \
+                     `at`",
+                    words.join(" and ")
+                ))
             }
         }
     }
@@ -323,13 +329,13 @@ impl Fault {
             (FaultWord::Slow, None, Some(delay)) => ReceiverFault::Slow(delay),
             (FaultWord::Slow, ..) => {
                 return Err(
-                    "receiver: `fault: slow` needs `delay`, such as delay: 2s, and nothing else".to_owned()
+                    "receiver: `fault: slow` needs `delay`, such as delay: 2s, and does not accept `status`"
+                        .to_owned(),
                 );
             }
             _ => {
-                return Err(
-                    "receiver: `status` goes with `fault: error`, `delay` with `fault: slow`".to_owned()
-                );
+                return Err("receiver: `status` requires `fault: error`, and `delay` requires `fault: slow`"
+                    .to_owned());
             }
         };
         Ok(Action::Receiver(fault, self.lasts.unwrap_or_default()))
@@ -343,9 +349,8 @@ impl Targets {
             (None, Some(fewer), None, None) => Ok(Action::Targets(TargetChange::Remove(fewer))),
             (None, None, Some(some), None) => Ok(Action::Targets(TargetChange::Replace(some))),
             (None, None, None, Some(true)) => Ok(Action::Targets(TargetChange::Churn)),
-            _ => {
-                Err("targets: give one of `add: 10`, `remove: 10`, `replace: 10` or `churn: true`".to_owned())
-            }
+            _ => Err("targets: set exactly one of `add: 10`, `remove: 10`, `replace: 10` or `churn: true`"
+                .to_owned()),
         }
     }
 }
@@ -355,7 +360,7 @@ impl Configure {
         let change = match (self.template, self.append) {
             (Some(template), None) => Change::Template(template),
             (None, Some(blocks)) => Change::Append(blocks),
-            _ => return Err("configure: give one of `template: FILE` and `append: BLOCKS`".to_owned()),
+            _ => return Err("configure: set exactly one of `template: FILE` and `append: BLOCKS`".to_owned()),
         };
         Ok(Action::Configure(change, self.apart.unwrap_or_default()))
     }

@@ -75,7 +75,7 @@ impl Visitor<'_> for LimitVisitor {
     type Value = Limit;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a whole number from 0 on, or any")
+        f.write_str("a non-negative integer, or any")
     }
 
     fn visit_u64<E: serde::de::Error>(self, most: u64) -> Result<Limit, E> {
@@ -86,7 +86,7 @@ impl Visitor<'_> for LimitVisitor {
         match text {
             "any" => Ok(Limit::Any),
             number => number.parse().map(Limit::AtMost).map_err(|_| {
-                E::custom(format!("{text:?} is no limit: write a whole number from 0 on, or any"))
+                E::custom(format!("{text:?} is not a limit: use a non-negative integer, or any"))
             }),
         }
     }
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_that_fit_into_a_time_are_rounded_up() {
+    fn slot_count_is_rounded_up() {
         assert_eq!(
             [slots(S(8), S(2)), slots(S(8), S(3)), slots(S(8), S(15)), slots(S(0), S(2))],
             [4, 3, 1, 0]
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn planned_changes_may_cost_nothing() {
+    fn planned_changes_allow_no_loss() {
         for action in [
             Action::Join(6),
             Action::Leave(one()),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_may_cost_the_slots_of_its_detection_and_nothing_twice() {
+    fn crash_allows_gaps_during_detection_but_no_duplicates() {
         let kill = step(Action::Kill(one()));
         let limit = |scenario: &Scenario| (scenario.allow(&kill).gaps, scenario.allow(&kill).duplicates);
         assert_eq!(limit(&scenario(2)), (Limit::AtMost(3), Limit::AtMost(0)));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn short_faults_move_nothing_and_long_ones_must_be_over_in_time() {
+    fn short_faults_move_nothing_and_long_ones_expire() {
         let (short, long) = (step(Action::Pause(one(), S(4))), step(Action::Pause(one(), S(20))));
         assert_eq!(scenario(1).allow(&short).moved, Limit::AtMost(0));
         assert_eq!(
@@ -307,11 +307,15 @@ mod tests {
         );
         assert_eq!(scenario(1).over(&long), S(10 + 20 + 10 + 1));
         let reset = step(Action::Cut(one(), S(2), CutMode::Reset));
-        assert_eq!(scenario(1).allow(&reset).duplicates, Limit::Any, "who is refused is gone at once");
+        assert_eq!(
+            scenario(1).allow(&reset).duplicates,
+            Limit::Any,
+            "a reset connection is detected immediately"
+        );
     }
 
     #[test]
-    fn a_file_says_otherwise() {
+    fn file_overrides_the_default_allowance() {
         let kill = Step {
             allow: Override {
                 gaps: Some(Limit::AtMost(0)),

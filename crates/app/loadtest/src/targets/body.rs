@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_spliced_member_inflates_to_head_and_rest() {
+    fn spliced_gzip_decompresses_to_head_and_rest() {
         for rest in ["", "rest 1\n", &"a_long_series{with=\"labels\"} 17\n".repeat(20_000)] {
             let body = Rest::new(rest.to_owned());
             for head in ["probe_seq 1\n", "probe_seq 18446744073709551615\n", ""] {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_checksum_would_be_noticed() {
+    fn decoder_detects_a_wrong_checksum() {
         let body = Rest::new("rest 1\n".to_owned());
         let mut pieces = body.gzip(Bytes::from_static(b"head 1\n"));
         let last = pieces.len() - 1;
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn incompressible_text_grows_the_buffer_instead_of_losing_its_end() {
+    fn incompressible_text_grows_the_buffer() {
         let noise: String = (0..200_000_u64)
             .map(|i| char::from(b'!' + (super::super::render::mix(7, i) % 94) as u8))
             .collect();

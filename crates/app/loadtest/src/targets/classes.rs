@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn every_target_gets_a_size_and_shares_are_kept_to_within_one() {
+    fn apportion_rounds_shares_to_within_one() {
         let mix = sizes(&[(0.9, 5), (0.09, 50), (0.01, 500)]);
         for (targets, expected) in [(100, [90, 9, 1]), (60, [54, 5, 1]), (10, [9, 1, 0]), (1, [1, 0, 0])] {
             assert_eq!(apportion(&mix, targets), expected, "{targets} targets");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_chooses_who_is_large() {
+    fn seed_determines_which_targets_are_large() {
         let options =
             TargetOptions { targets: 100, mix: sizes(&[(0.9, 5), (0.1, 50)]), ..TargetOptions::default() };
         let large = |seed| {
@@ -129,6 +129,6 @@ mod tests {
         };
         assert_eq!((large(1).len(), large(1)), (10, large(1)));
         assert_ne!(large(1), large(2));
-        assert!(large(1).windows(2).any(|pair| pair[1] - pair[0] > 1), "not all in a row");
+        assert!(large(1).windows(2).any(|pair| pair[1] - pair[0] > 1), "large targets are not adjacent");
     }
 }

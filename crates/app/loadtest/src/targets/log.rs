@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_counts_all_and_keeps_the_newest() {
+    fn counts_all_scrapes_and_keeps_the_newest() {
         let log = Log::default();
         let clients = Clients::default();
         let (a, b) = (clients.number("a"), clients.number("b"));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_keeps_nothing_still_counts() {
+    fn counts_scrapes_without_retention() {
         let log = Log::default();
         let clients = Clients::default();
         assert_eq!((log.answered(1, 0, 0), log.answered(2, 0, 0)), (1, 2));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn names_beyond_the_bound_share_the_last_number() {
+    fn clients_beyond_the_limit_share_the_last_id() {
         let clients = Clients::default();
         let numbers: Vec<u16> = (0..MAX_CLIENTS + 10).map(|i| clients.number(&i.to_string())).collect();
         assert_eq!(numbers[MAX_CLIENTS + 9], (MAX_CLIENTS - 1) as u16);

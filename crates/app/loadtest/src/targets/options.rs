@@ -96,7 +96,7 @@ pub enum TargetsError {
     },
     /// The listen address could not be bound.
     #[error(
-        "synthetic targets: can't listen at {address}: {source}; give an address of this machine with a port that is free"
+        "synthetic targets: failed to listen on {address}: {source}; use a local address with a free port"
     )]
     Listen {
         /// The listen address.
@@ -134,7 +134,7 @@ pub(crate) fn check(options: &TargetOptions) -> Result<(), TargetsError> {
             wrong("churn", format!("{:?}", o.churn), "fractions of 0 to 1 and a period above 0")
         }
         o if o.more_label_bytes > 4096 => {
-            wrong("more label bytes", o.more_label_bytes.to_string(), "0 to 4096")
+            wrong("extra label bytes", o.more_label_bytes.to_string(), "0 to 4096")
         }
         _ => Ok(()),
     }

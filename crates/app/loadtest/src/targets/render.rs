@@ -122,7 +122,7 @@ fn push_float(text: &mut String, value: f64) {
 
 fn push(text: &mut String, what: std::fmt::Arguments<'_>) {
     let written = text.write_fmt(what);
-    debug_assert!(written.is_ok(), "a String takes everything");
+    debug_assert!(written.is_ok(), "writing to a String cannot fail");
 }
 
 #[cfg(test)]
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_look_like_those_of_go() {
+    fn floats_are_formatted_as_in_go() {
         let go = [
             (0.0, "0"),
             (804.0, "804"),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn text_per_sample_is_that_of_the_reference_corpus() {
+    fn bytes_per_sample_match_the_reference_corpus() {
         let text = render(&Shape::new(1000, 0.0), FIRST);
         assert_eq!(samples(&text).len(), 1000);
         let per_sample = text.len() as f64 / 1000.0;
@@ -176,7 +176,7 @@ mod tests {
         let (now, later) = (render(&shape, FIRST), render(&shape, Edition { tick: 1, ..FIRST }));
         let (now, later) = (samples(&now), samples(&later));
         for (a, b) in now.iter().zip(&later) {
-            assert_eq!(a.0, b.0, "same places");
+            assert_eq!(a.0, b.0, "same series order");
             assert!(!a.0.contains("_total") || b.1 >= a.1, "{} fell from {} to {}", a.0, a.1, b.1);
         }
         let changed = now.iter().zip(&later).filter(|(a, b)| a.1 != b.1).count();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_show_different_values_under_the_same_names() {
+    fn groups_have_the_same_series_with_different_values() {
         let shape = Shape::new(200, 0.0);
         let (a, b) = (render(&shape, FIRST), render(&shape, Edition { group: 1, ..FIRST }));
         assert_ne!(a, b);
@@ -212,7 +212,7 @@ mod tests {
         };
         assert_eq!(families(&plain), families(&shuffled));
         assert_ne!(plain, shuffled);
-        assert!(shuffled.iter().zip(&again).any(|(a, b)| a.0 != b.0), "another order each tick");
+        assert!(shuffled.iter().zip(&again).any(|(a, b)| a.0 != b.0), "the order changes each tick");
         let mut plain = plain;
         plain.sort_by(|a, b| a.0.cmp(b.0));
         shuffled.sort_by(|a, b| a.0.cmp(b.0));

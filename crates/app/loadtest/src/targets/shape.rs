@@ -171,7 +171,7 @@ impl Shape {
             let comma = if series.labels.is_empty() { "" } else { "," };
             let written =
                 write!(series.labels, "{comma}namespace=\"{namespace}\",pod=\"{name}{end}\",uid=\"{uid}\"");
-            debug_assert!(written.is_ok(), "a String takes everything");
+            debug_assert!(written.is_ok(), "writing to a String cannot fail");
         }
         self
     }
@@ -225,7 +225,7 @@ fn labels(dimension: Dimension, index: usize) -> String {
         }
         Dimension::Collector => write!(text, "collector=\"{}\"", COLLECTORS[index % COLLECTORS.len()]),
     };
-    debug_assert!(written.is_ok(), "a String takes everything");
+    debug_assert!(written.is_ok(), "writing to a String cannot fail");
     text
 }
 
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shape_has_exactly_the_series_that_were_asked_for_and_each_once() {
+    fn shape_has_the_requested_number_of_unique_series() {
         for wanted in [0, 1, 7, 100, 499, 1000, 5003] {
             let shape = Shape::new(wanted, 0.0);
             assert_eq!(shape.series(), wanted);
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn more_labels_are_as_long_as_wanted() {
+    fn pod_labels_have_the_requested_size() {
         let long = Shape::new(100, 0.0).with_more_labels(150);
         let plain = Shape::new(100, 0.0);
         let lengths = |shape: &Shape| {

@@ -57,7 +57,7 @@ fn broken(report: &Report) -> Vec<(&str, &Promise)> {
 }
 
 #[tokio::test]
-async fn an_interrupted_run_ends_its_processes_and_reports_as_far_as_it_went() {
+async fn interrupted_run_stops_nodes_and_reports_partially() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = tokio::process::Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "engine::run_process", "--nocapture"]).env(RUN_DIR, dir.path());
@@ -70,7 +70,7 @@ async fn an_interrupted_run_ends_its_processes_and_reports_as_far_as_it_went() {
     }
     let stopped = running.stop(Duration::from_secs(60)).await.unwrap();
     assert_eq!(stopped.status.code(), Some(130), "{}", log());
-    assert!(log().contains("promises kept, as far as it went: it was interrupted"), "{}", log());
+    assert!(log().contains("guarantees held (interrupted)"), "{}", log());
     for node in ["node-1", "node-2", "node-3"] {
         let log = std::fs::read_to_string(dir.path().join("cluster").join(node).join("log")).unwrap();
         let pid = log
@@ -78,12 +78,12 @@ async fn an_interrupted_run_ends_its_processes_and_reports_as_far_as_it_went() {
             .find_map(|l| l.strip_prefix("started as ")?.strip_suffix(" with"))
             .unwrap()
             .to_owned();
-        assert!(!Path::new(&format!("/proc/{pid}")).exists(), "ended and reaped");
+        assert!(!Path::new(&format!("/proc/{pid}")).exists(), "the process has exited and was reaped");
     }
 }
 
 #[tokio::test]
-async fn a_cluster_that_scrapes_exactly_once_keeps_its_promises_through_join_leave_and_crash() {
+async fn correct_cluster_passes_join_leave_and_kill() {
     let report = report(story(Duration::from_secs(8)), "scrape").await;
     assert!(report.passed, "{}\n{:#}", table(&report), report.to_json());
     let steps: Vec<(&str, usize)> = report.steps.iter().map(|s| (s.step.as_str(), s.nodes.len())).collect();
@@ -122,15 +122,14 @@ async fn a_cluster_that_scrapes_exactly_once_keeps_its_promises_through_join_lea
             .unwrap_or_else(|| panic!("{start}: {events:?}"))
     };
     assert!(
-        place("a node is started") < place("node-4 joined")
-            && place("node-3 is told to leave") < place("node-3 left"),
+        place("starting a node") < place("node-4 joined") && place("stopping node-3") < place("node-3 left"),
         "{events:?}"
     );
-    assert!(place("node-3 is told to leave") < place("node-1 is killed") && events.len() == 5, "{events:?}");
+    assert!(place("stopping node-3") < place("node-1 killed") && events.len() == 5, "{events:?}");
 }
 
 #[tokio::test]
-async fn a_leave_that_loses_a_slot_breaks_its_promise() {
+async fn leave_that_loses_a_slot_violates_the_guarantee() {
     // A node that is slow to handle the signal loses a slot of the next step.
     const LATER: [&str; 2] = ["leave", "kill"];
     let report = report(story(Duration::from_secs(8)), "scrape, lose on leave").await;
@@ -142,20 +141,20 @@ async fn a_leave_that_loses_a_slot_breaks_its_promise() {
     );
     let text = table(&report);
     assert!(
-        text.contains("BROKEN") && text.contains("never scraped") && text.contains("\nFAILED: "),
+        text.contains("VIOLATED") && text.contains("never scraped") && text.contains("\nFAILED: "),
         "{text}"
     );
 }
 
 #[tokio::test]
-async fn a_join_that_scrapes_twice_breaks_its_promise() {
+async fn join_that_scrapes_twice_violates_the_guarantee() {
     let report = report(story(Duration::from_secs(8)), "scrape, double on join").await;
     let broken = broken(&report);
     assert!(!report.passed && broken.iter().any(|(_, p)| p.of == "duplicates" && p.found > 0), "{broken:?}");
 }
 
 #[tokio::test]
-async fn targets_and_receiver_change_as_the_file_says() {
+async fn target_and_receiver_steps_follow_the_file() {
     let scenario = "targets: {count: 4, series: 6, interval: 400ms, churn: 50%}\nfleet: {nodes: 2}\nfor: 6s\nsteps:\n\
                     - {at: 1s, receiver: {fault: slow, delay: 50ms, for: 1s}}\n\
                     - {at: 2500ms, targets: {remove: 1}}\n- {at: 4s, restart: {node: 2}}\n";
@@ -182,14 +181,14 @@ async fn targets_and_receiver_change_as_the_file_says() {
 }
 
 #[tokio::test]
-async fn a_step_that_can_t_be_done_ends_the_run_and_is_told_in_the_report() {
+async fn failed_step_aborts_the_run_and_is_reported() {
     let scenario = "targets: {count: 4, series: 6, interval: 400ms}\nfleet: {nodes: 2}\nsteps:\n\
                     - {at: 1s, join: 1}\n- {at: 2s, configure: {append: never}}\n- {at: 9s, kill: any}\n";
     // The mock has no reload endpoint, so this step fails.
     let report = report(parse("x.yaml", scenario).unwrap(), "scrape, no reload").await;
     let error = report.error.as_deref().unwrap_or_default();
     assert!(
-        error.starts_with("node-1: did not take its new configuration: ") && !report.passed,
+        error.starts_with("node-1: failed to reload the configuration: ") && !report.passed,
         "{}",
         table(&report)
     );
@@ -197,7 +196,7 @@ async fn a_step_that_can_t_be_done_ends_the_run_and_is_told_in_the_report() {
 }
 
 #[tokio::test]
-async fn options_that_make_no_sense_are_refused_with_the_remedy_before_anything_starts() {
+async fn invalid_options_are_rejected_before_startup() {
     let refused = |change: fn(&mut Scenario)| async move {
         let mut scenario = Scenario::story(3, None);
         change(&mut scenario);
@@ -210,23 +209,23 @@ async fn options_that_make_no_sense_are_refused_with_the_remedy_before_anything_
             .await
             .contains("--for must be at least 36s")
     );
-    assert!(refused(|s| *s = Scenario::story(1, None)).await.contains("one must stay"));
+    assert!(refused(|s| *s = Scenario::story(1, None)).await.contains("one must remain"));
     assert!(refused(|s| s.load.interval = Some(Duration::from_millis(10))).await.contains("at least 100ms"));
     assert!(refused(|s| s.load.targets = Some(0)).await.contains("targets is 0"));
     assert!(
         refused(|s| s.cluster.config = Some("/does/not/exist.alloy".into()))
             .await
-            .contains("/does/not/exist.alloy: can't read it")
+            .contains("/does/not/exist.alloy: failed to read the file")
     );
 }
 
 #[tokio::test]
-async fn a_binary_that_is_not_there_is_named() {
+async fn missing_binary_error_names_the_path() {
     let options = EngineOptions { plain: true, ..EngineOptions::new("/does/not/exist".into()) };
     let error = run(options, Scenario::story(3, None)).await.unwrap_err();
     assert!(
         !EngineError::is_usage(&error)
-            && error.to_string().starts_with("node-1: can't start /does/not/exist"),
+            && error.to_string().starts_with("node-1: failed to start /does/not/exist"),
         "{error}"
     );
 }

@@ -63,7 +63,7 @@ impl Script {
             series("probe_seq", target, ts, seq),
             series("other", target, ts, 5.0),
         ];
-        self.send(all).expect("nothing to refuse");
+        self.send(all).expect("the request is accepted");
     }
 
     /// Scrapes in the middle of slots.
@@ -80,7 +80,7 @@ impl Script {
 }
 
 #[test]
-fn one_sample_a_slot_is_flawless_for_every_target() {
+fn one_sample_per_slot_has_no_violations() {
     let mut script = script();
     script.scrape("a", 0..10);
     for slot in 0..10 {
@@ -99,7 +99,7 @@ fn one_sample_a_slot_is_flawless_for_every_target() {
 }
 
 #[test]
-fn jitter_within_half_an_interval_is_no_flaw_but_is_told() {
+fn jitter_within_half_an_interval_is_only_reported() {
     let mut script = script();
     for (slot, jitter) in [0, 30, -40, 4000, 0, -3000, 0, 0].into_iter().enumerate() {
         script.scrape_at("a", T + slot as i64 * I + jitter);
@@ -110,7 +110,7 @@ fn jitter_within_half_an_interval_is_no_flaw_but_is_told() {
 }
 
 #[test]
-fn a_slot_that_nobody_scraped_is_a_gap_of_its_kind() {
+fn unscraped_slot_is_a_never_scraped_gap() {
     let mut script = script();
     script.scrape("a", (0..10).filter(|s| ![4, 5].contains(s)));
     let report = script.report(0..10);
@@ -121,7 +121,7 @@ fn a_slot_that_nobody_scraped_is_a_gap_of_its_kind() {
 }
 
 #[test]
-fn a_hole_in_probe_seq_shows_that_a_scrape_was_lost() {
+fn skipped_probe_seq_is_a_lost_scrape() {
     let mut script = script();
     script.scrape("a", 0..4);
     script.serve("a");
@@ -131,7 +131,7 @@ fn a_hole_in_probe_seq_shows_that_a_scrape_was_lost() {
 }
 
 #[test]
-fn gaps_at_the_end_are_told_apart_by_what_the_target_has_served() {
+fn trailing_gaps_are_classified_by_served_scrapes() {
     let mut script = script();
     script.scrape("a", 0..4);
     script.serve("a");
@@ -140,7 +140,7 @@ fn gaps_at_the_end_are_told_apart_by_what_the_target_has_served() {
 }
 
 #[test]
-fn an_expected_target_that_never_came_is_all_gaps() {
+fn expected_target_without_samples_is_all_gaps() {
     let mut script = script();
     script.judge.expect(["a".to_owned(), "b".to_owned()], T);
     script.scrape("a", 0..5);
@@ -151,7 +151,7 @@ fn an_expected_target_that_never_came_is_all_gaps() {
 }
 
 #[test]
-fn a_window_holds_only_its_own_slots() {
+fn window_counts_only_its_own_slots() {
     let mut script = script();
     script.scrape("a", [0, 1, 2, 5, 6, 7, 8]);
     assert_eq!(script.report(0..3).gaps, 0);
@@ -160,7 +160,7 @@ fn a_window_holds_only_its_own_slots() {
 }
 
 #[test]
-fn a_slot_in_which_the_target_did_not_answer_is_no_gap() {
+fn failed_scrape_is_not_a_gap() {
     let mut script = script();
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
@@ -177,7 +177,7 @@ fn a_slot_in_which_the_target_did_not_answer_is_no_gap() {
 }
 
 #[test]
-fn a_second_timestamp_in_a_slot_is_a_duplicate() {
+fn second_timestamp_in_a_slot_is_a_duplicate() {
     let mut script = script();
     script.scrape("a", 0..3);
     script.scrape_at("a", T + 2 * I + 900);
@@ -189,7 +189,7 @@ fn a_second_timestamp_in_a_slot_is_a_duplicate() {
 }
 
 #[test]
-fn the_same_sample_again_is_a_harmless_resend() {
+fn identical_sample_is_a_harmless_resend() {
     let mut script = script();
     script.scrape("a", 0..3);
     script.send(vec![series("up", "a", T + 2 * I, 1.0), series("other", "a", T + 2 * I, 5.0)]).unwrap();
@@ -198,23 +198,20 @@ fn the_same_sample_again_is_a_harmless_resend() {
 }
 
 #[test]
-fn another_value_for_a_time_is_a_conflict_and_refused_wholly() {
+fn conflicting_value_rejects_the_whole_request() {
     let mut script = script();
     script.scrape("a", 0..3);
     let refused = script
         .send(vec![series("up", "b", T + 3 * I, 1.0), series("other", "a", T + 2 * I, 6.0)])
         .unwrap_err();
-    assert!(
-        refused.to_string().contains("another value for a time that has one: a series of a at"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("conflicting value for timestamp: a series of a at"), "{refused}");
     let totals = script.judge.totals();
     assert_eq!((totals.conflicts, totals.refused_requests, totals.refused_samples), (1, 1, 2));
-    assert_eq!(totals.samples, 9, "nothing of a refused request is stored");
+    assert_eq!(totals.samples, 9, "no sample of a rejected request is stored");
 }
 
 #[test]
-fn an_older_sample_is_disorder_and_refused() {
+fn older_sample_is_rejected_as_out_of_order() {
     let mut script = script();
     script.scrape("a", 0..3);
     let refused = script.send(vec![series("up", "a", T + I + 5, 1.0)]).unwrap_err();
@@ -223,7 +220,7 @@ fn an_older_sample_is_disorder_and_refused() {
 }
 
 #[test]
-fn an_older_sample_that_was_received_before_is_a_resend_and_refused_as_prometheus_does() {
+fn resend_of_an_older_sample_is_rejected() {
     let mut script = script();
     script.scrape("a", 0..3);
     script.send(vec![series("up", "a", T + I, 1.0)]).unwrap_err();
@@ -232,7 +229,7 @@ fn an_older_sample_that_was_received_before_is_a_resend_and_refused_as_prometheu
 }
 
 #[test]
-fn a_lenient_judge_takes_disorder_into_account_and_fills_the_slot() {
+fn lenient_mode_counts_disorder_and_fills_the_slot() {
     let mut script = judged(JudgeOptions { strict: false, ..options() });
     script.scrape("a", [0, 1, 3, 4]);
     let seq = script.serve("a");
@@ -249,7 +246,7 @@ fn disorder_within_one_request_is_counted() {
 }
 
 #[test]
-fn a_marker_before_the_next_sample_is_false_stale() {
+fn marker_in_a_continuing_series_is_false() {
     let mut script = script();
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
     script.scrape("a", 0..3);
@@ -259,7 +256,7 @@ fn a_marker_before_the_next_sample_is_false_stale() {
 }
 
 #[test]
-fn a_series_that_ends_without_a_marker_is_missing_one() {
+fn ended_series_without_a_marker_is_counted() {
     let mut script = script();
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
@@ -271,7 +268,7 @@ fn a_series_that_ends_without_a_marker_is_missing_one() {
 }
 
 #[test]
-fn a_retired_target_owes_markers_and_no_more_samples() {
+fn retired_target_needs_markers_but_no_samples() {
     let mut script = script();
     script.scrape("a", 0..4);
     script.scrape("b", 0..8);
@@ -284,7 +281,7 @@ fn a_retired_target_owes_markers_and_no_more_samples() {
 }
 
 #[test]
-fn a_scrape_of_which_a_part_is_missing_is_partial() {
+fn incomplete_scrape_is_partial() {
     let mut script = script();
     script.scrape("a", 0..4);
     let seq = script.serve("a");
@@ -295,7 +292,7 @@ fn a_scrape_of_which_a_part_is_missing_is_partial() {
 }
 
 #[test]
-fn a_followed_series_has_gaps_of_its_own() {
+fn tracked_series_has_its_own_gaps() {
     let mut script = judged(JudgeOptions { follow: vec!["other".to_owned()], ..options() });
     script.scrape("a", 0..4);
     let seq = script.serve("a");
@@ -306,7 +303,7 @@ fn a_followed_series_has_gaps_of_its_own() {
 }
 
 #[test]
-fn only_series_of_the_job_are_judged() {
+fn only_series_of_the_job_are_verified() {
     let mut script = judged(JudgeOptions { job: Some("other".to_owned()), ..options() });
     script.scrape("a", [0, 5]);
     let report = script.report(0..6);
@@ -314,7 +311,7 @@ fn only_series_of_the_job_are_judged() {
 }
 
 #[test]
-fn labels_in_another_order_are_the_same_series_and_counted_as_bad() {
+fn unsorted_labels_are_the_same_series_but_counted() {
     let script = script();
     let mut turned = series("up", "a", T, 1.0);
     script.send(vec![turned.clone()]).unwrap();
@@ -325,7 +322,7 @@ fn labels_in_another_order_are_the_same_series_and_counted_as_bad() {
 }
 
 #[test]
-fn bounds_hold_and_what_lies_beyond_is_counted() {
+fn samples_beyond_the_limits_are_only_counted() {
     let bounded = JudgeOptions { max_series: 4, max_targets: 2, max_samples: 3, ..options() };
     let mut script = judged(bounded);
     script.scrape("a", 0..6);
@@ -337,7 +334,7 @@ fn bounds_hold_and_what_lies_beyond_is_counted() {
 }
 
 #[test]
-fn a_report_is_json_with_its_sums() {
+fn report_serializes_with_totals() {
     let mut script = script();
     script.scrape("a", [0, 2]);
     let json = script.report(0..3).to_json();
@@ -346,7 +343,7 @@ fn a_report_is_json_with_its_sums() {
 }
 
 #[test]
-fn series_that_end_because_their_target_did_not_answer_end_rightly() {
+fn markers_after_a_failed_scrape_are_not_false() {
     let mut script = script();
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
@@ -360,11 +357,11 @@ fn series_that_end_because_their_target_did_not_answer_end_rightly() {
 }
 
 #[test]
-fn samples_are_counted_against_what_a_scrape_brings_usually() {
+fn expected_samples_use_the_usual_scrape_size() {
     let mut script = script();
     script.scrape("a", (0..8).filter(|s| *s != 4));
     let scores = script.judge.scores(Window { from_ms: T - I / 2, to_ms: T + 8 * I - I / 2 }, |_| None);
     assert_eq!((scores[0].expected_samples, scores[0].samples, scores[0].gaps), (24, 21, 1));
     assert_eq!(script.judge.first_after("a", T + 3 * I), Some(T + 5 * I));
-    assert_eq!(script.judge.first_after("nobody", T), None);
+    assert_eq!(script.judge.first_after("unknown", T), None);
 }

@@ -16,7 +16,7 @@ fn log(cluster: &LocalCluster, node: usize) -> String {
 }
 
 #[tokio::test]
-async fn nodes_start_with_the_flags_of_a_cluster_and_answer() {
+async fn nodes_start_with_cluster_flags_and_respond() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = LocalCluster::start(options(dir.path(), 2)).await.unwrap();
     let (first, second) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
@@ -43,7 +43,7 @@ async fn nodes_start_with_the_flags_of_a_cluster_and_answer() {
 }
 
 #[tokio::test]
-async fn a_node_joins_the_live_ones_in_the_way_that_was_chosen() {
+async fn new_node_joins_live_nodes_with_the_chosen_command() {
     let dir = tempfile::tempdir().unwrap();
     let cluster =
         LocalCluster::start(ClusterOptions { launch: Launch::Run, ..options(dir.path(), 2) }).await.unwrap();
@@ -62,7 +62,7 @@ async fn a_node_joins_the_live_ones_in_the_way_that_was_chosen() {
 }
 
 #[tokio::test]
-async fn stopping_measures_and_restarting_keeps_name_and_address() {
+async fn restart_keeps_name_and_address() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = LocalCluster::start(options(dir.path(), 2)).await.unwrap();
     let node = cluster.node(1).unwrap();
@@ -85,7 +85,7 @@ async fn stopping_measures_and_restarting_keeps_name_and_address() {
 }
 
 #[tokio::test]
-async fn a_paused_node_does_not_answer_until_it_is_resumed() {
+async fn paused_node_responds_after_resume() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = LocalCluster::start(options(dir.path(), 1)).await.unwrap();
     let node = cluster.node(0).unwrap();
@@ -103,7 +103,7 @@ async fn a_paused_node_does_not_answer_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_start_is_told_with_its_log() {
+async fn start_failure_includes_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let broken = vec![(BEHAVIOUR.to_owned(), "broken".to_owned())];
     let error = LocalCluster::start(ClusterOptions { environment: broken, ..options(dir.path(), 2) })
@@ -111,14 +111,14 @@ async fn a_node_that_does_not_start_is_told_with_its_log() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.starts_with("node-1: ended before it was ready")
+        error.starts_with("node-1: exited before it was ready")
             && error.contains("this configuration is broken"),
         "{error}"
     );
 }
 
 #[tokio::test]
-async fn a_port_that_was_taken_meanwhile_is_replaced() {
+async fn port_conflict_retries_on_a_new_port() {
     let dir = tempfile::tempdir().unwrap();
     let taken = vec![(BEHAVIOUR.to_owned(), "port taken once".to_owned())];
     let cluster =
@@ -129,7 +129,7 @@ async fn a_port_that_was_taken_meanwhile_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_dropped_cluster_leaves_no_process_and_no_files() {
+async fn drop_removes_processes_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = LocalCluster::start(options(dir.path(), 1)).await.unwrap();
     let (pid, files) = (cluster.node(0).unwrap().process().unwrap().pid(), cluster.dir().to_owned());

@@ -57,7 +57,7 @@ impl Accept for Keep {
 }
 
 #[tokio::test]
-async fn a_sink_counts_requests_samples_and_bytes() {
+async fn sink_counts_requests_samples_and_bytes() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let plain = request(3, 5).encode_to_vec();
     let packed = pack(&plain);
@@ -76,7 +76,7 @@ async fn a_sink_counts_requests_samples_and_bytes() {
 }
 
 #[tokio::test]
-async fn what_is_accepted_gets_the_very_bytes_that_were_sent() {
+async fn handler_receives_the_exact_request_bytes() {
     let keep = Arc::new(Keep::default());
     let receiver = Receiver::start(keep.clone()).await.unwrap();
     // The second request is shorter, which detects leftovers from the first in the buffer.
@@ -90,7 +90,7 @@ async fn what_is_accepted_gets_the_very_bytes_that_were_sent() {
 }
 
 #[tokio::test]
-async fn a_declared_length_beyond_the_bound_is_refused_before_it_is_allocated() {
+async fn oversized_declared_length_is_rejected_before_allocation() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     // A snappy block that declares 4 GiB - 1 and holds one byte.
     let bomb = vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0x00, b'x'];
@@ -100,7 +100,7 @@ async fn a_declared_length_beyond_the_bound_is_refused_before_it_is_allocated() 
 }
 
 #[tokio::test]
-async fn what_is_no_write_request_is_refused_with_the_reason() {
+async fn malformed_request_is_rejected_with_the_reason() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let (status, _, body) = post(&receiver, pack(&[0xff; 16]), &HEADERS).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
@@ -112,7 +112,7 @@ async fn what_is_no_write_request_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn wrong_headers_and_paths_are_refused() {
+async fn wrong_headers_and_paths_are_rejected() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let body = || pack(&request(1, 1).encode_to_vec());
     let v2 = ("content-type", "application/x-protobuf;proto=io.prometheus.write.v2.Request");
@@ -132,7 +132,7 @@ async fn wrong_headers_and_paths_are_refused() {
 }
 
 #[tokio::test]
-async fn an_ordered_failure_takes_nothing_and_then_ends() {
+async fn injected_failure_stores_nothing_and_expires() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     receiver
         .faults()
@@ -146,7 +146,7 @@ async fn an_ordered_failure_takes_nothing_and_then_ends() {
 }
 
 #[tokio::test]
-async fn a_delayed_answer_has_taken_the_request_all_the_same() {
+async fn delayed_response_still_accepts_the_request() {
     let keep = Arc::new(Keep::default());
     let receiver = Receiver::start(keep.clone()).await.unwrap();
     receiver.faults().delay(Duration::from_secs(600));
@@ -155,14 +155,14 @@ async fn a_delayed_answer_has_taken_the_request_all_the_same() {
     tokio::pin!(pending);
     while keep.0.lock().is_empty() {
         tokio::select! {
-            answer = &mut pending => panic!("answered without the delay: {answer:?}"),
+            answer = &mut pending => panic!("responded without the delay: {answer:?}"),
             () = tokio::task::yield_now() => {}
         }
     }
 }
 
 #[tokio::test]
-async fn a_receiver_that_is_down_refuses_connections_and_comes_back_at_its_address() {
+async fn suspended_receiver_resumes_on_the_same_address() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let address = receiver.address();
     receiver.shut().await.unwrap();

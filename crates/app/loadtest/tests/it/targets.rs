@@ -68,7 +68,7 @@ async fn only_announced_targets_are_listed() {
 }
 
 #[tokio::test]
-async fn a_scrape_has_exactly_the_series_asked_for_and_counts_itself() {
+async fn scrape_has_the_requested_series_and_a_sequence_number() {
     let targets = Targets::start(small()).await.unwrap();
     for seq in 1..=3 {
         let (status, headers, body) = scrape(&targets, 1, &[]).await;
@@ -83,7 +83,7 @@ async fn a_scrape_has_exactly_the_series_asked_for_and_counts_itself() {
 }
 
 #[tokio::test]
-async fn gzip_is_sent_when_asked_for_and_inflates_to_the_plain_text() {
+async fn gzip_response_decompresses_to_the_plain_text() {
     let targets = Targets::start(TargetOptions { series: 1000, ..small() }).await.unwrap();
     let (_, headers, plain) = scrape(&targets, 0, &[]).await;
     assert!(!headers.contains_key("content-encoding"));
@@ -98,12 +98,12 @@ async fn gzip_is_sent_when_asked_for_and_inflates_to_the_plain_text() {
     let per_sample = packed.len() as f64 / 1000.0;
     assert!((8.0..=15.0).contains(&per_sample), "{per_sample} compressed bytes a sample, not about 11");
     let (_, headers, _) = scrape(&targets, 0, &[("accept-encoding", "gzip;q=0, deflate")]).await;
-    assert!(!headers.contains_key("content-encoding"), "weight 0 means no");
+    assert!(!headers.contains_key("content-encoding"), "q=0 disables gzip");
     assert_eq!(targets.body_bytes() as usize, 2 * plain.len() + packed.len());
 }
 
 #[tokio::test]
-async fn the_log_names_who_scraped() {
+async fn log_records_the_client() {
     let targets = Targets::start(small()).await.unwrap();
     scrape(&targets, 2, &[("user-agent", "agent/1")]).await;
     scrape(&targets, 2, &[("user-agent", "agent/1"), ("X-Probe-Node", "node-7")]).await;
@@ -116,7 +116,7 @@ async fn the_log_names_who_scraped() {
 }
 
 #[tokio::test]
-async fn a_target_that_is_down_answers_503_and_counts_no_scrape() {
+async fn down_target_responds_503_and_counts_no_scrape() {
     let targets = Targets::start(small()).await.unwrap();
     targets.set_down(0, true);
     assert_eq!(scrape(&targets, 0, &[]).await.0, StatusCode::SERVICE_UNAVAILABLE);
@@ -126,7 +126,7 @@ async fn a_target_that_is_down_answers_503_and_counts_no_scrape() {
 }
 
 #[tokio::test]
-async fn a_failure_rate_fails_some_scrapes_and_not_all() {
+async fn failure_rate_fails_some_scrapes() {
     let targets = Targets::start(TargetOptions { failure_rate: 0.5, series: 2, ..small() }).await.unwrap();
     let mut failed = 0;
     for _ in 0..40 {
@@ -146,7 +146,7 @@ async fn churning_series_carry_their_generation() {
 }
 
 #[tokio::test]
-async fn churning_series_change_when_they_are_told_to() {
+async fn manual_churn_changes_the_generation() {
     let churn = Some(Churn { fraction: 0.2, every: Duration::from_secs(3600), targets: 1.0 });
     let targets = Targets::start(TargetOptions { churn, ..small() }).await.unwrap();
     scrape(&targets, 0, &[]).await;
@@ -170,7 +170,7 @@ async fn targets_of_a_mix_have_their_sizes() {
 }
 
 #[tokio::test]
-async fn targets_for_others_are_listed_where_they_were_asked_or_where_they_are_told() {
+async fn discovery_lists_the_request_host_or_advertised_address() {
     let address = |groups: &[u8]| {
         let groups: Vec<serde_json::Value> = serde_json::from_slice(groups).unwrap();
         groups[0]["targets"][0].as_str().unwrap().to_owned()
@@ -185,17 +185,17 @@ async fn targets_for_others_are_listed_where_they_were_asked_or_where_they_are_t
     let told = Targets::listen(small(), any, Some("targets.example:80".to_owned())).await.unwrap();
     assert_eq!(address(&get(&told.sd_url(), &[]).await.2), "targets.example:80");
     let taken = Targets::listen(small(), told.listening(), None).await.unwrap_err().to_string();
-    assert!(
-        taken.contains(&told.listening().to_string()) && taken.contains("a port that is free"),
-        "{taken}"
-    );
+    assert!(taken.contains(&told.listening().to_string()) && taken.contains("a free port"), "{taken}");
 }
 
 #[tokio::test]
-async fn unknown_paths_and_targets_are_refused_with_the_known_ones() {
+async fn unknown_paths_and_targets_return_404() {
     let targets = Targets::start(small()).await.unwrap();
     let (status, _, body) = get(&format!("http://{}/metrics", targets.address(0)), &[]).await;
-    assert_eq!((status, &body[..]), (StatusCode::NOT_FOUND, &b"there are /sd and /t/{target}/metrics\n"[..]));
+    assert_eq!(
+        (status, &body[..]),
+        (StatusCode::NOT_FOUND, &b"not found; valid paths are /sd and /t/{target}/metrics\n"[..])
+    );
     assert_eq!(scrape(&targets, 99, &[]).await.0, StatusCode::NOT_FOUND);
 }
 

@@ -46,7 +46,8 @@ impl Forwarded {
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
         let dropped = IntCounter::new(
             "collector_logging_dropped_lines_total",
-            "Lines of the collector's own log that found no room on their way to a receiver of write_to.",
+            "Lines of the collector's own log that were dropped because the queue or a write_to receiver \
+             was full.",
         )?;
         self.state.lock().dropped = Some(dropped.clone());
         registry.register(Box::new(dropped))
@@ -119,7 +120,7 @@ mod tests {
     use crate::logging::line::tests::records;
 
     #[test]
-    fn lines_that_find_no_room_are_counted() {
+    fn dropped_lines_are_counted() {
         let (forwarded, registry) = (Forwarded::default(), Registry::new());
         forwarded.register(&registry).unwrap();
         let (lines, receiver) = (CollectedLines::default(), Receiver::new("logs"));

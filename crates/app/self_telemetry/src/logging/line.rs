@@ -209,7 +209,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn logfmt_quotes_what_needs_it() {
+    fn logfmt_quotes_only_when_needed() {
         let records = records(|| {
             tracing::info!(a = "plain", b = "two words", c = "say \"hi\"\n", d = "", n = 7, "hello there")
         });
@@ -220,7 +220,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn json_has_numbers_and_truth_values_and_keeps_the_order() {
+    fn json_preserves_types_and_field_order() {
         let records = records(
             || tracing::warn!(n = 7u64, below = -1, x = 0.5, none = f64::NAN, yes = true, text = "\"7\"\n", shown = %8, "m"),
         );

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blocked_output_drops_and_counts_lines_and_then_recovers() {
+    fn blocked_output_drops_lines_and_recovers() {
         let (pipe, written) = sync_channel(0);
         let queue = Queue::start(Pipe(pipe), 6).unwrap();
         (0..5).for_each(|number| queue.push(format!("{number}\n")));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_waits_for_the_last_line() {
+    fn flush_waits_for_the_last_line() {
         let (pipe, written) = sync_channel(100);
         let queue = Queue::start(Pipe(pipe), 1000).unwrap();
         (0..100).for_each(|number| queue.push(format!("{number}\n")));

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_has_less_than_its_machine() {
+    fn cgroup_limits_override_the_machine() {
         let half = Limits { memory: 512 << 20, cores: 0.5 };
         assert_eq!(limits(&[("memory.max", "536870912\n"), ("cpu.max", "50000 100000\n")]), half);
         let old = [
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn without_limits_the_machine_counts() {
+    fn machine_limits_apply_without_cgroup_limits() {
         assert_eq!(limits(&[("memory.max", "max\n"), ("cpu.max", "max 100000\n")]), MACHINE);
         let old =
             [("memory/memory.limit_in_bytes", "9223372036854771712\n"), ("cpu/cpu.cfs_quota_us", "-1\n")];

@@ -145,11 +145,11 @@ impl Need {
         let least = if strained + silent > 0 { GOAL * present } else { 0.0 };
         let reason = match (strained, silent) {
             _ if sum >= least => {
-                format!("the nodes have {sum:.2} times what one can take, and are to be {GOAL} full")
+                format!("total load is {sum:.2} times the capacity of one node; target utilization is {GOAL}")
             }
-            (0, _) => format!("{silent} nodes do not answer, so none is given up"),
+            (0, _) => format!("{silent} nodes did not respond, so the cluster is not scaled down"),
             _ => format!(
-                "{strained} nodes are short of memory or late with their samples, so none is given up"
+                "{strained} nodes are low on memory or have delivery lag, so the cluster is not scaled down"
             ),
         };
         let load = sum.max(least);
@@ -168,8 +168,8 @@ pub struct LoadMetric {
 impl LoadMetric {
     /// Creates the metric for this node.
     pub fn new(node: Node) -> Result<Self, prometheus::Error> {
-        let help =
-            "How much of what this node can take it scrapes: series or samples a second, whichever is more.";
+        let help = "Load of this node relative to its capacity: the higher of the ratios for series and samples \
+             per second.";
         Ok(Self { gauge: Gauge::with_opts(Opts::new("collector_scale_load_ratio", help))?, node })
     }
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_needs_as_many_nodes_as_its_load_fills() {
+    fn replicas_follow_the_total_load() {
         let need = Need::of(&[node(0.7), node(0.7), node(0.7)]);
         assert_eq!((need.desired_replicas, need.load), (3, 0.7 + 0.7 + 0.7));
         assert_eq!(Need::of(&[node(2.0)]).desired_replicas, 3);
@@ -202,23 +202,23 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_given_up_while_one_is_strained_or_silent() {
+    fn no_scale_down_while_a_node_is_strained_or_silent() {
         let strained = Some(Load { load: 0.1, strained: true, targets: None });
         let need = Need::of(&[node(0.1), node(0.1), strained]);
         assert_eq!(need.desired_replicas, 3);
-        assert!(need.reason.contains("1 nodes are short of memory"), "{}", need.reason);
+        assert!(need.reason.contains("1 nodes are low on memory"), "{}", need.reason);
         let need = Need::of(&[node(0.1), None]);
-        assert!(need.desired_replicas == 2 && need.reason.contains("do not answer"), "{need:?}");
+        assert!(need.desired_replicas == 2 && need.reason.contains("did not respond"), "{need:?}");
         assert_eq!(
             Need::of(&[node(1.4), None]).desired_replicas,
             4,
-            "who is silent has as much as the others"
+            "an unresponsive node is assumed to have the mean load"
         );
         assert_eq!(Need::of(&[]).desired_replicas, 1);
     }
 
     #[test]
-    fn responses_taken_during_a_move_are_recognised() {
+    fn detects_responses_sampled_during_a_move() {
         let with = |load, counted| {
             Some(Load { load, strained: false, targets: Some(Targets { counted, known: 10 }) })
         };
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_go_before_limits() {
+    fn flags_override_resource_limits() {
         let limits = Limits { memory: 512 << 20, cores: 2.0 };
         let budget = Budget::new(None, None, limits);
         assert!((1_700_000.0..1_750_000.0).contains(&budget.series), "{budget:?}");

@@ -99,27 +99,27 @@ fn run(minutes: u64, series: impl Fn(f64) -> f64) -> Story {
 }
 
 #[test]
-fn a_growing_load_gets_its_pods_in_time() {
+fn growing_load_scales_up_in_time() {
     let story = run(180, |minute| 100_000.0 + 1_400_000.0 * (minute / 120.0).min(1.0));
     assert!((20..=22).contains(&story.pods) && story.most <= 22, "{story:?}");
     assert!(story.reversals == 0 && story.minutes_over <= 1.0, "{story:?}");
 }
 
 #[test]
-fn a_jump_is_followed_at_once_and_not_overdone() {
+fn load_jump_scales_up_without_overshoot() {
     let story = run(120, |minute| if minute < 10.0 { 200_000.0 } else { 1_000_000.0 });
     assert!((14..=15).contains(&story.pods) && story.most <= 15, "{story:?}");
     assert!(story.reversals == 0 && story.changes <= 4, "{story:?}");
 }
 
 #[test]
-fn a_shrinking_load_gives_pods_up_without_a_relapse() {
+fn shrinking_load_scales_down_without_reversals() {
     let story = run(240, |minute| 1_500_000.0 - 1_300_000.0 * (minute / 120.0).min(1.0));
     assert!(story.pods == 3 && story.reversals == 0 && story.minutes_over == 0.0, "{story:?}");
 }
 
 #[test]
-fn a_day_has_one_wave() {
+fn daily_cycle_causes_at_most_one_reversal() {
     let day = |minute: f64| 800_000.0 - 400_000.0 * (minute / 1440.0 * std::f64::consts::TAU).cos();
     let story = run(1440, day);
     assert!(story.reversals <= 1 && story.changes <= 25 && story.minutes_over == 0.0, "{story:?}");
@@ -127,7 +127,7 @@ fn a_day_has_one_wave() {
 }
 
 #[test]
-fn a_load_that_doubles_for_minutes_each_hour_costs_one_way_up_and_one_down() {
+fn hourly_spike_causes_one_scale_up_and_down() {
     let story = run(720, |minute| if minute % 60.0 < 5.0 { 1_600_000.0 } else { 800_000.0 });
     assert!(story.most <= 23 && story.reversals <= 23 && story.minutes_over < 12.0, "{story:?}");
 }

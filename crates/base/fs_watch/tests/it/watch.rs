@@ -26,7 +26,7 @@ fn watching(folder: &Path) -> Watcher {
 }
 
 #[tokio::test]
-async fn creating_writing_renaming_and_removing_are_told() {
+async fn notifies_on_create_write_rename_and_remove() {
     let folder = tempfile::tempdir().unwrap();
     let (a, b) = (folder.path().join("a"), folder.path().join("b"));
     let watcher = watching(folder.path());
@@ -43,7 +43,7 @@ async fn creating_writing_renaming_and_removing_are_told() {
 }
 
 #[tokio::test]
-async fn reading_and_other_folders_are_not_told() {
+async fn ignores_reads_and_other_directories() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let file = folder.path().join("a");
     fs::write(&file, "1").unwrap();
@@ -56,7 +56,7 @@ async fn reading_and_other_folders_are_not_told() {
 }
 
 #[tokio::test]
-async fn all_watchers_of_a_folder_are_told_until_they_are_dropped() {
+async fn all_watchers_of_a_directory_are_notified() {
     let folder = tempfile::tempdir().unwrap();
     let (first, second) = (watching(folder.path()), watching(folder.path()));
     fs::write(folder.path().join("a"), "1").unwrap();
@@ -68,7 +68,7 @@ async fn all_watchers_of_a_folder_are_told_until_they_are_dropped() {
 }
 
 #[tokio::test]
-async fn a_folder_that_is_no_longer_wanted_is_let_go() {
+async fn directory_removed_from_the_set_is_unwatched() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut watcher = watching(folder.path());
     assert_eq!(watcher.watch([other.path().to_owned()]), []);
@@ -79,7 +79,7 @@ async fn a_folder_that_is_no_longer_wanted_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_missing_folder_is_named_and_can_be_taken_up_later() {
+async fn missing_directory_is_reported_and_watched_later() {
     let parent = tempfile::tempdir().unwrap();
     let folder = parent.path().join("later");
     let mut watcher = Watcher::new();
@@ -98,7 +98,7 @@ async fn a_missing_folder_is_named_and_can_be_taken_up_later() {
 }
 
 #[tokio::test]
-async fn a_swapped_link_is_told() {
+async fn notifies_on_symlink_swap() {
     // As Kubernetes mounts secrets: file -> ..data/file, ..data -> ..1, and ..data is swapped.
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
@@ -113,13 +113,13 @@ async fn a_swapped_link_is_told() {
 }
 
 #[test]
-fn a_bare_file_name_lies_in_the_working_folder() {
+fn parent_of_bare_file_name_is_working_directory() {
     assert_eq!(folder_of(Path::new("a")), PathBuf::from("."));
     assert_eq!(folder_of(Path::new("/x/a")), PathBuf::from("/x"));
 }
 
 #[tokio::test]
-async fn relative_folders_are_told_of_too() {
+async fn notifies_for_relative_directories() {
     // Tests share their working directory, so this test writes only into its own subdirectory.
     let folder = tempfile::tempdir_in(".").unwrap();
     let relative = Path::new(".").join(folder.path().file_name().unwrap());

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_come_out_as_they_were_taken_apart() {
+    fn spans_round_trip_through_indices() {
         let spans =
             [Span { offset: -2, length: 2 }, Span { offset: 3, length: 1 }, Span { offset: 1, length: 2 }];
         let counts = [1, 4, 2, 2, 7];
@@ -116,14 +116,14 @@ mod tests {
     }
 
     #[test]
-    fn differences_and_absolute_counts_are_each_others_inverse() {
+    fn deltas_and_absolute_counts_are_inverses() {
         let differences = [3, -1, 0, 5, i64::MIN];
         assert_eq!(absolute(&differences[..4]).collect::<Vec<_>>(), [3, 2, 2, 7]);
         assert_eq!(*deltas(absolute(&differences).collect()), differences);
     }
 
     #[test]
-    fn a_bucket_with_the_index_of_the_last_one_joins_it() {
+    fn add_merges_buckets_with_the_same_index() {
         let mut runs = Runs::with_capacity(0);
         for (index, count) in [(-1, 1.0), (-1, 2.0), (0, 0.5), (4, 1.0)] {
             runs.add(index, count);

@@ -69,12 +69,14 @@ mod tests {
     fn positive(spans: &[Span], deltas: &[i64], max_empty: u32) -> (Vec<Span>, Vec<i64>) {
         let mut histogram = integer(0, spans, deltas);
         histogram.compact(max_empty);
-        let Counts::Integer { positive, .. } = histogram.counts else { panic!("it was one of integers") };
+        let Counts::Integer { positive, .. } = histogram.counts else {
+            panic!("expected an integer histogram")
+        };
         (histogram.positive_spans.into(), positive.into())
     }
 
     #[test]
-    fn empty_buckets_go_from_the_ends_and_the_middle() {
+    fn removes_empty_buckets_at_ends_and_middle() {
         // Counts 0 0 3 0 0 0 1 0, from index 5 on.
         let got = positive(&[span(5, 8)], &[0, 0, 3, -3, 0, 0, 1, -1], 0);
         assert_eq!(got, (vec![span(7, 1), span(3, 1)], vec![3, -2]));
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_without_buckets_or_gaps_become_part_of_others() {
+    fn merges_empty_and_adjacent_spans() {
         let got = positive(
             &[span(-3, 0), span(2, 1), span(0, 1), span(1, 0), span(1, 1), span(4, 0)],
             &[1, 0, 0],
@@ -106,22 +108,24 @@ mod tests {
         assert_eq!(
             positive(&[span(0, 0)], &[], 0),
             (vec![], vec![]),
-            "the span that says that a histogram is native"
+            "the empty span that marks a native histogram is removed"
         );
         assert_eq!(positive(&[span(1, 2)], &[0, 0], 0), (vec![], vec![]));
     }
 
     #[test]
-    fn float_histograms_keep_what_is_not_zero() {
+    fn float_histograms_keep_nonzero_buckets() {
         let mut histogram = float(0, &[span(0, 4)], &[0.0, f64::NAN, -0.0, 0.5]);
         histogram.negative_spans = Box::new([span(1, 1)]);
-        let Counts::Float { negative, .. } = &mut histogram.counts else { panic!("it was one of floats") };
+        let Counts::Float { negative, .. } = &mut histogram.counts else {
+            panic!("expected a float histogram")
+        };
         *negative = Box::new([0.0]);
         histogram.compact(0);
         assert_eq!(*histogram.positive_spans, [span(1, 1), span(1, 1)]);
         assert!(histogram.negative_spans.is_empty());
         let Counts::Float { positive, negative, .. } = histogram.counts else {
-            panic!("it was one of floats")
+            panic!("expected a float histogram")
         };
         assert!(positive[0].is_nan() && positive[1] == 0.5 && positive.len() == 2 && negative.is_empty());
     }

@@ -130,7 +130,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_finest_schema_follows_from_the_factor() {
+    fn max_schema_follows_from_bucket_factor() {
         // Bounds of schema n grow by 2^(2^-n): 1.0027 (8), 1.0054 (7), 1.0443 (4), 1.1892 (2), 2 (0), 65536
         // (-4).
         let cases = [
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_move_to_the_bucket_that_holds_theirs() {
+    fn reducing_resolution_merges_adjacent_buckets() {
         // Indices -2 -1 0 1 2 3 with counts 1 2 3 4 5 6: two by two, (-3 -2) (-1 0) (1 2) (3 4).
         let mut histogram = integer(3, &[span(-2, 6)], &[1, 1, 1, 1, 1, 1]);
         histogram.reduce_resolution(2).unwrap();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_limit_is_kept_at_the_highest_resolution_that_does() {
+    fn bucket_limit_picks_highest_resolution_that_fits() {
         let mut histogram = integer(8, &[span(1, 8)], &[1, 0, 0, 0, 0, 0, 0, 0]);
         histogram.limit_buckets(8).unwrap();
         assert_eq!(histogram.schema, 8);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_made_coarse_enough_is_refused() {
+    fn rejects_histograms_that_cannot_meet_the_limit() {
         let mut distant = integer(-4, &[span(0, 1), span(5, 1)], &[1, 0]);
         assert_eq!(distant.limit_buckets(1), Err(BucketLimit::Exceeded { buckets: 2, limit: 1 }));
         let mut custom = custom(&[1.0, 2.0], &[span(0, 2)], &[1, 0]);
@@ -208,11 +208,7 @@ mod tests {
     fn a_schema_limit_touches_only_finer_exponential_buckets() {
         let mut fine = integer(20, &[span(1, 2)], &[1, 0]);
         fine.limit_schema(8).unwrap();
-        assert_eq!(
-            (fine.schema, fine.counts.buckets()),
-            (8, 1),
-            "schemas that are reserved for later are known"
-        );
+        assert_eq!((fine.schema, fine.counts.buckets()), (8, 1), "reserved schemas can be reduced");
         fine.limit_schema(8).unwrap();
         assert_eq!(fine.schema, 8);
         let mut custom = custom(&[1.0], &[span(0, 1)], &[1]);
@@ -222,7 +218,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_observation_is_lost_and_steps_agree_with_leaps(
+        fn stepwise_and_direct_reduction_agree(
             offsets in prop::collection::vec((0_i32..40, 0_u32..5), 1..6), start in -300_i32..300, steps in 1_i32..12,
         ) {
             let mut spans: Vec<Span> = offsets.iter().map(|(offset, length)| span(*offset, *length)).collect();

@@ -220,7 +220,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_instrumentation_exposes_is_valid() {
+    fn typical_histograms_are_valid() {
         assert_eq!(integer(3, &[span(-2, 2), span(0, 1), span(4, 1)], &[2, -1, 0, 3]).validate(), Ok(()));
         assert_eq!(integer(8, &[span(0, 0)], &[]).validate(), Ok(()));
         assert_eq!(float(-4, &[span(1, 2)], &[0.5, 0.0]).validate(), Ok(()));
@@ -243,7 +243,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_not_a_histogram_is_refused_with_its_reason() {
+    fn invalid_histograms_are_rejected_with_a_reason() {
         let cases = [
             (integer(9, &[], &[]), InvalidHistogram::Schema(9)),
             (integer(-5, &[], &[]), InvalidHistogram::Schema(-5)),
@@ -297,7 +297,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn spans_of_huge_lengths_are_only_counted() {
+    fn huge_span_lengths_do_not_overflow() {
         let histogram = integer(0, &[span(0, u32::MAX), span(0, u32::MAX)], &[1]);
         assert_eq!(
             histogram.validate(),

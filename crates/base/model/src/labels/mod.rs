@@ -178,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn collecting_sorts_drops_empty_values_and_lets_the_last_win() {
+    fn collect_sorts_drops_empty_values_and_keeps_last() {
         assert_eq!(abc().iter().collect::<Vec<_>>(), [("a", "1"), ("b", "3")]);
         assert_eq!(abc().get("b"), Some("3"));
         assert_eq!(abc().get("c"), None);
     }
 
     #[test]
-    fn the_stable_hash_depends_on_every_byte_and_on_borders() {
+    fn stable_hash_depends_on_bytes_and_boundaries() {
         let one: Labels = [("ab", "c")].into_iter().collect();
         let other: Labels = [("a", "bc")].into_iter().collect();
         assert_ne!(one.stable_hash(), other.stable_hash());

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_gives_back_what_went_in() {
+    fn list_supports_iteration_and_binary_search() {
         let texts = list(&["a", "", "ö", "zz"]);
         assert_eq!(texts.iter().collect::<Vec<_>>(), ["a", "", "ö", "zz"]);
         let sorted = list(&["a", "c", "ö"]);
@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn equal_lists_are_one_and_borders_count() {
+    fn equal_lists_are_interned_once() {
         let one = list(&["shared", "list"]).shared();
         assert!(Arc::ptr_eq(&one, &list(&["shared", "list"]).shared()));
         assert_ne!(one, list(&["share", "dlist"]).shared());
     }
 
     #[test]
-    fn unused_lists_are_forgotten() {
+    fn unused_lists_are_swept() {
         for number in 0..100_000 {
             list(&[&format!("unused {number}")]).shared();
         }

@@ -136,11 +136,11 @@ mod tests {
     }
 
     #[test]
-    fn groups_are_needed_only_where_one_is_referred_to() {
+    fn needs_groups_only_if_one_is_referenced() {
         let names = [None, None];
         let template = |text| Template::new(text, &names);
         assert!(!template("a$$b").needs_groups());
-        assert!(!template("$0").needs_groups(), "the whole match is no group");
+        assert!(!template("$0").needs_groups(), "the whole match is not a group");
         assert!(template("$1").needs_groups());
         assert!(!template("$2").needs_groups(), "there is no such group");
     }

@@ -269,13 +269,13 @@ mod tests {
             assert_eq!(kind(pattern, true), "engine", "{pattern}");
         }
         for pattern in ["(a)b", "(a)|b", "(http)(s)?"] {
-            assert_eq!(kind(pattern, false), "words", "{pattern}: nobody asks for its groups");
+            assert_eq!(kind(pattern, false), "words", "{pattern}: groups are not needed");
         }
     }
 
     /// Uses the same corpus as the translator's tests.
     #[test]
-    fn every_way_of_matching_agrees_with_go() {
+    fn all_matchers_agree_with_go() {
         let corpus: serde_json::Value =
             serde_json::from_str(include_str!("../../tests/data/go_regexp.json")).unwrap();
         let mut without_engine = 0;
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn unfolding_words_is_bounded() {
+    fn word_expansion_is_bounded() {
         assert_eq!(kind("((a{60}){60}){60}", false), "engine");
         assert_eq!(kind("(a|b){6}", false), "words");
         assert_eq!(kind("(a|b){7}", false), "engine");

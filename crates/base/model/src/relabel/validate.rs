@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn legacy_names_are_narrower() {
+    fn legacy_scheme_is_stricter_than_utf8() {
         for (name, legacy) in
             [("a", true), ("_a1", true), ("1a", false), ("a.b", false), ("é", false), ("a:b", false)]
         {

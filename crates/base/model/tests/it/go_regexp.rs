@@ -12,7 +12,7 @@ fn corpus() -> Vec<Value> {
 }
 
 #[test]
-fn every_pattern_that_go_takes_matches_the_same_with_the_same_groups() {
+fn valid_patterns_match_like_go() {
     let mut wrong = Vec::new();
     let mut checked = 0;
     for entry in corpus().iter().filter(|entry| entry["error"].is_null()) {
@@ -20,7 +20,7 @@ fn every_pattern_that_go_takes_matches_the_same_with_the_same_groups() {
         let compiled = match translate_anchored(pattern).and_then(|t| t.compile()) {
             Ok(compiled) => compiled,
             Err(error) => {
-                wrong.push(format!("{pattern}: refused: {error}"));
+                wrong.push(format!("{pattern}: rejected: {error}"));
                 continue;
             }
         };
@@ -44,7 +44,7 @@ fn every_pattern_that_go_takes_matches_the_same_with_the_same_groups() {
 }
 
 #[test]
-fn every_pattern_that_go_refuses_is_refused_with_the_same_words() {
+fn invalid_patterns_are_rejected_like_go() {
     let mut wrong = Vec::new();
     let mut checked = 0;
     for entry in corpus().iter() {

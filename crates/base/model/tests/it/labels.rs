@@ -38,7 +38,7 @@ fn hash(labels: &Labels) -> u64 {
 
 proptest! {
     #[test]
-    fn sets_on_a_base_behave_as_those_without(
+    fn sets_with_and_without_a_base_are_equivalent(
         start in prop::collection::btree_map("[a-c]{1,3}", "[xyö]{1,2}", 0..12),
         edits in edits(),
     ) {

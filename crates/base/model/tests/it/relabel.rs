@@ -55,11 +55,11 @@ const CASES: &[Case] = &[
         rules: &[&[("source", "a"), ("regex", ".*o.*"), ("action", "drop")], &[("source", "a"), ("target", "d"), ("replacement", "x")]],
         changes: None },
     Case { guarantee: "drop drops what matches", labels: ABC, rules: &[&[("source", "a"), ("regex", ".*o.*"), ("action", "drop")]], changes: None },
-    Case { guarantee: "a group in the middle is taken", labels: &[("a", "abc")],
+    Case { guarantee: "a group in the middle is captured", labels: &[("a", "abc")],
         rules: &[&[("source", "a"), ("regex", ".*(b).*"), ("target", "d")]], changes: Some(&[("d", "b")]) },
     Case { guarantee: "drop keeps what does not match", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "no-match"), ("action", "drop")]], changes: Some(&[]) },
-    Case { guarantee: "the pattern has to match all of it", labels: &[("a", "foo")],
+    Case { guarantee: "the pattern must match the whole value", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "f|o"), ("action", "drop")]], changes: Some(&[]) },
     Case { guarantee: "keep drops what does not match", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "no-match"), ("action", "keep")]], changes: None },
@@ -74,14 +74,14 @@ const CASES: &[Case] = &[
     Case { guarantee: "labelmap copies to new names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
         rules: &[&[("regex", "(b.*)"), ("replacement", "bar_${1}"), ("action", "labelmap")]],
         changes: Some(&[("bar_b1", "bar"), ("bar_b2", "baz")]) },
-    Case { guarantee: "labelmap cuts prefixes off",
+    Case { guarantee: "labelmap strips prefixes",
         labels: &[("a", "foo"), ("__meta_my_bar", "aaa"), ("__meta_my_baz", "bbb"), ("__meta_other", "ccc")],
         rules: &[&[("regex", "__meta_(my.*)"), ("replacement", "${1}"), ("action", "labelmap")]],
         changes: Some(&[("my_bar", "aaa"), ("my_baz", "bbb")]) },
     Case { guarantee: "the target's name may come from a group", labels: &[("a", "some-name-value")],
         rules: &[&[("source", "a"), ("regex", THREE_PARTS), ("replacement", "${2}"), ("target", "${1}")]],
         changes: Some(&[("name", "value")]) },
-    Case { guarantee: "a value from a group that is not there is empty and removes", labels: &[("a", "some-name-value"), ("name", "old")],
+    Case { guarantee: "a nonexistent group yields an empty value, which removes the label", labels: &[("a", "some-name-value"), ("name", "old")],
         rules: &[&[("source", "a"), ("regex", THREE_PARTS), ("replacement", "${3}"), ("target", "${1}")]],
         changes: Some(&[("name", "")]) },
     Case { guarantee: "an empty target name does nothing", labels: &[("a", "some-name-0")],
@@ -93,7 +93,7 @@ const CASES: &[Case] = &[
                  &[("source", "__meta_sd_tags"), ("regex", "(?:.+,|^)job:([^,]+).*"), ("replacement", "${1}"), ("target", "job")],
                  &[("source", "__meta_sd_tags"), ("regex", "(?:.+,|^)label:([^=]+)=([^,]+).*"), ("replacement", "${2}"), ("target", "${1}")]],
         changes: Some(&[("__metrics_path__", "/secret"), ("job", "some-job"), ("foo", "bar")]) },
-    Case { guarantee: "a label that was dropped can be set again, and anchors of one's own are harmless",
+    Case { guarantee: "a dropped label can be set again, and explicit anchors are allowed",
         labels: &[("__meta_port_name", "foo"), ("__meta_metrics_port", "9091")],
         rules: &[&[("regex", "^__meta_port_name$"), ("action", "labeldrop")],
                  &[("source", "__meta_metrics_port"), ("regex", "(.+)"), ("replacement", "metrics"), ("target", "__meta_port_name")],
@@ -136,24 +136,24 @@ const CASES: &[Case] = &[
     // Cases beyond those that Prometheus tests:
     Case { guarantee: "missing sources count as empty", labels: &[("a", "x")],
         rules: &[&[("source", "nope,a,nope"), ("target", "j"), ("separator", "/")]], changes: Some(&[("j", "/x/")]) },
-    Case { guarantee: "an empty pattern matches what is not there", labels: ABC, rules: &[&[("source", "nope"), ("regex", ""), ("action", "drop")]],
+    Case { guarantee: "an empty pattern matches a missing label", labels: ABC, rules: &[&[("source", "nope"), ("regex", ""), ("action", "drop")]],
         changes: None },
-    Case { guarantee: "an empty pattern does not match what is there", labels: ABC, rules: &[&[("source", "a"), ("regex", ""), ("action", "drop")]],
+    Case { guarantee: "an empty pattern does not match a present label", labels: ABC, rules: &[&[("source", "a"), ("regex", ""), ("action", "drop")]],
         changes: Some(&[]) },
     Case { guarantee: "an address gets another port", labels: &[("__address__", "10.0.0.1:80"), ("port", "9100")],
         rules: &[&[("source", "__address__,port"), ("regex", r"([^:]+)(?::\d+)?;(\d+)"), ("target", "__address__"), ("replacement", "$1:$2")]],
         changes: Some(&[("__address__", "10.0.0.1:9100")]) },
     Case { guarantee: "labelmap does not copy its copies", labels: &[("a", "1"), ("aa", "2")],
         rules: &[&[("regex", "(a+)"), ("replacement", "a$1"), ("action", "labelmap")]], changes: Some(&[("aa", "1"), ("aaa", "2")]) },
-    Case { guarantee: "of two labels that labelmap gives one name the later in name order stays", labels: &[("a_x", "1"), ("b_x", "2")],
+    Case { guarantee: "if labelmap maps two labels to one name, the later in name order wins", labels: &[("a_x", "1"), ("b_x", "2")],
         rules: &[&[("regex", "._(x)"), ("action", "labelmap")]], changes: Some(&[("x", "2")]) },
-    Case { guarantee: "labelmap passes over empty names", labels: &[("a", "1")],
+    Case { guarantee: "labelmap skips empty names", labels: &[("a", "1")],
         rules: &[&[("regex", "(a)"), ("replacement", "$2"), ("action", "labelmap")]], changes: Some(&[]) },
     Case { guarantee: "keepequal compares the joined sources", labels: &[("a", "x"), ("b", "y"), ("ab", "x;y")],
         rules: &[&[("source", "a,b"), ("target", "ab"), ("action", "keepequal")]], changes: Some(&[]) },
-    Case { guarantee: "what is missing equals what is empty", labels: &[("a", "x")],
+    Case { guarantee: "a missing label equals an empty one", labels: &[("a", "x")],
         rules: &[&[("source", "b"), ("target", "c"), ("action", "dropequal")]], changes: None },
-    Case { guarantee: "lower case of nothing removes", labels: &[("a", "x")],
+    Case { guarantee: "lowercase of a missing label removes the target", labels: &[("a", "x")],
         rules: &[&[("source", "b"), ("target", "a"), ("action", "lowercase")]], changes: Some(&[("a", "")]) },
     Case { guarantee: "case is changed character by character", labels: &[("a", "Straße İ")],
         rules: &[&[("source", "a"), ("target", "up"), ("action", "uppercase")], &[("source", "a"), ("target", "low"), ("action", "lowercase")]],
@@ -164,7 +164,7 @@ const CASES: &[Case] = &[
 ];
 
 #[test]
-fn label_sets_are_relabelled_as_prometheus_does() {
+fn relabeling_matches_prometheus() {
     for case in CASES {
         let expected =
             case.changes.map(|changes| case.labels.iter().chain(changes).copied().collect::<Labels>());
@@ -173,7 +173,7 @@ fn label_sets_are_relabelled_as_prometheus_does() {
 }
 
 #[test]
-fn under_the_legacy_scheme_replace_writes_no_other_names() {
+fn legacy_scheme_skips_non_legacy_target_names() {
     let rules: &[Pairs] = &[
         &[("target", "utf-8.label"), ("replacement", "x")],
         &[("source", "a"), ("target", "$1"), ("replacement", "y")],
@@ -184,7 +184,7 @@ fn under_the_legacy_scheme_replace_writes_no_other_names() {
 }
 
 #[test]
-fn rules_that_alloy_refuses_are_refused_in_its_words() {
+fn invalid_rules_are_rejected_with_alloy_messages() {
     #[rustfmt::skip]
     let refused: &[(Pairs, &str)] = &[
         (&[], "relabel configuration for replace action requires 'target_label' value"),
@@ -212,7 +212,7 @@ fn rules_that_alloy_refuses_are_refused_in_its_words() {
 }
 
 #[test]
-fn rules_that_alloy_takes_are_taken() {
+fn rules_valid_in_alloy_are_accepted() {
     let taken: &[Pairs] = &[
         &[("action", "lowercase"), ("target", "${3}")],
         &[("source", "a"), ("regex", THREE_PARTS), ("target", "${3}")],
@@ -226,7 +226,7 @@ fn rules_that_alloy_takes_are_taken() {
 }
 
 #[test]
-fn action_names_go_both_ways_and_others_are_refused() {
+fn action_names_round_trip_and_unknown_are_rejected() {
     for name in [
         "replace",
         "keep",
@@ -256,7 +256,7 @@ fn equal_configurations_are_equal_rules() {
 }
 
 #[test]
-fn a_label_name_that_is_not_valid_is_passed_over_and_remembered() {
+fn invalid_label_name_is_skipped_and_recorded() {
     let configs =
         || vec![rule(&[("source", "a"), ("target", "b")]), rule(&[("source", "a"), ("target", "n_$1")])];
     let legacy = Rules::with_names(configs(), NameScheme::Legacy).unwrap();
@@ -271,6 +271,6 @@ fn a_label_name_that_is_not_valid_is_passed_over_and_remembered() {
         Rules::new(vec![rule(&[("source", "a"), ("regex", "(y)?.*"), ("target", "${1}")])]).unwrap();
     assert!(
         nothing.apply(&mut [("a", "x")].into_iter().collect()) && nothing.refused_name().is_none(),
-        "there was nothing to write"
+        "an empty target name is not recorded"
     );
 }

@@ -43,7 +43,7 @@ fn add_label(labels: &mut LabelsBuilder) -> bool {
 }
 
 #[test]
-fn an_edit_without_effect_gives_the_same_chunk() {
+fn no_op_edit_returns_the_same_chunk() {
     let original = chunk(&["a", "b"]);
     let mapped = map_chunk(&original, &mut |_| true);
     assert!(mapped.unchanged && mapped.rows.is_none());
@@ -51,7 +51,7 @@ fn an_edit_without_effect_gives_the_same_chunk() {
 }
 
 #[test]
-fn dropped_series_leave_their_rows_out() {
+fn dropped_series_are_omitted_from_rows() {
     let mapped = map_chunk(&chunk(&["a", "b", "c"]), &mut drop_b);
     assert_eq!(mapped.rows.as_deref(), Some(&[0, 2][..]));
     assert!(!mapped.unchanged);
@@ -59,14 +59,14 @@ fn dropped_series_leave_their_rows_out() {
 }
 
 #[test]
-fn if_all_are_dropped_no_chunk_is_left() {
+fn dropping_all_series_yields_no_chunk() {
     let mapped = map_chunk(&chunk(&["b", "b"]), &mut drop_b);
     assert!(mapped.chunks.is_empty() && !mapped.unchanged);
     assert_eq!(mapped.rows.as_deref(), Some(&[][..]));
 }
 
 #[test]
-fn changed_labels_keep_all_rows_and_equal_series_stay_two() {
+fn map_chunk_keeps_series_that_become_equal() {
     let mapped = map_chunk(&chunk(&["a", "b"]), &mut |labels| {
         labels.set("__name__", "same");
         true
@@ -77,7 +77,7 @@ fn changed_labels_keep_all_rows_and_equal_series_stay_two() {
 }
 
 #[test]
-fn new_strings_that_do_not_fit_into_one_chunk_make_two() {
+fn symbol_overflow_splits_the_chunk() {
     let all: Vec<String> = (0..MAX_CHUNK_SERIES).map(|at| format!("m{at}")).collect();
     let original = chunk(&all.iter().map(String::as_str).collect::<Vec<_>>());
     let mut count = 0;
@@ -122,15 +122,12 @@ fn values_and_timestamps_are_gathered_over_all_chunks() {
         );
         assert_eq!(output.timestamps.as_deref(), Some(&[100, 102, 103, 105][..]));
         assert_eq!((output.source, output.timestamp), (7, 1000));
-        assert!(
-            Arc::ptr_eq(&output.layout.chunks()[1], &layout.chunks()[1]),
-            "an unchanged chunk is handed on as it is"
-        );
+        assert!(Arc::ptr_eq(&output.layout.chunks()[1], &layout.chunks()[1]), "an unchanged chunk is shared");
     }
 }
 
 #[test]
-fn a_layout_is_edited_once_and_comes_out_as_the_same_layout() {
+fn edited_layout_is_cached() {
     let layout = layout(&[&["a", "b"], &["c"]]);
     let mapper = LayoutMapper::new(1000);
     let calls = AtomicUsize::new(0);
@@ -142,14 +139,14 @@ fn a_layout_is_edited_once_and_comes_out_as_the_same_layout() {
     let first = mapper.map(input.clone(), &mut edit).unwrap();
     let second = mapper.map(input.clone(), &mut edit).unwrap();
     assert!(Arc::ptr_eq(&first.layout, &second.layout));
-    assert!(Arc::ptr_eq(&first.values, &input.values), "where all rows are left, values are shared");
+    assert!(Arc::ptr_eq(&first.values, &input.values), "values are shared if all rows remain");
     assert_eq!(calls.into_inner(), 3);
     let stats = mapper.stats();
     assert_eq!((stats.hits, stats.misses, stats.size, stats.deletes), (3, 3, 3, 0));
 }
 
 #[test]
-fn a_changed_chunk_leaves_the_others_known() {
+fn changing_one_chunk_keeps_the_others_cached() {
     let before = layout(&[&["a"], &["b"]]);
     let after = Arc::new(Layout::new(vec![before.chunks()[0].clone(), chunk(&["c"])]));
     let mapper = LayoutMapper::new(1000);
@@ -160,7 +157,7 @@ fn a_changed_chunk_leaves_the_others_known() {
 }
 
 #[test]
-fn nothing_left_is_no_batch_and_nothing_changed_is_the_same_batch() {
+fn empty_result_is_none_and_unchanged_batch_is_shared() {
     let mapper = LayoutMapper::new(1000);
     assert!(mapper.map(batch(&layout(&[&["b"], &["b"]])), &mut drop_b).is_none());
     let untouched = layout(&[&["a"], &["c"]]);
@@ -169,7 +166,7 @@ fn nothing_left_is_no_batch_and_nothing_changed_is_the_same_batch() {
 }
 
 #[test]
-fn entries_die_with_their_chunks() {
+fn entries_are_evicted_with_their_chunks() {
     let mapper = LayoutMapper::new(1_000_000);
     let kept = layout(&[&["a"]]);
     mapper.map(batch(&kept), &mut add_label).unwrap();
@@ -182,7 +179,7 @@ fn entries_die_with_their_chunks() {
             probes.push(Arc::downgrade(&output.layout.chunks()[0]));
         }
     }
-    assert!(mapper.stats().size < 1000, "swept on the way: {:?}", mapper.stats());
+    assert!(mapper.stats().size < 1000, "entries are swept automatically: {:?}", mapper.stats());
     mapper.sweep();
     let stats = mapper.stats();
     assert_eq!((stats.size, stats.deletes), (1, 3000));
@@ -204,7 +201,7 @@ fn entries_die_with_their_chunks() {
 }
 
 #[test]
-fn a_full_mapper_still_edits_and_keeps_what_it_knows() {
+fn full_cache_still_edits_and_keeps_entries() {
     let mapper = LayoutMapper::new(3);
     let (known, other) = (layout(&[&["a", "b"]]), layout(&[&["c", "d"]]));
     mapper.map(batch(&known), &mut add_label).unwrap();
@@ -216,12 +213,12 @@ fn a_full_mapper_still_edits_and_keeps_what_it_knows() {
     assert!(mapper.map(batch(&known), &mut |_| panic!("known")).is_some());
     drop(known);
     mapper.map(batch(&other), &mut add_label).unwrap();
-    assert_eq!(mapper.stats().size, 2, "room that has become free is found");
+    assert_eq!(mapper.stats().size, 2, "freed capacity is reused");
     assert!(mapper.map(batch(&other), &mut |_| panic!("known")).is_some());
 }
 
 #[test]
-fn clearing_forgets_all() {
+fn clear_empties_the_cache() {
     let mapper = LayoutMapper::new(100);
     let layout = layout(&[&["a", "b"]]);
     mapper.map(batch(&layout), &mut |_| true).unwrap();
@@ -230,7 +227,7 @@ fn clearing_forgets_all() {
     assert_eq!(
         names(&mapper.map(batch(&layout), &mut drop_b).unwrap()),
         [("a".to_owned(), 0.0)],
-        "new rules hold at once"
+        "new rules apply immediately"
     );
 }
 
@@ -254,7 +251,7 @@ fn threads_share_a_mapper_and_get_the_same_layouts() {
 proptest! {
     /// Mapping whole batches equals relabeling each sample, where the first sample wins among equal series.
     #[test]
-    fn batches_come_out_as_sample_by_sample(series in prop::collection::vec((0..5_u8, 0..4_u8), 0..40), cuts in prop::collection::vec(any::<bool>(), 40)) {
+    fn batch_mapping_equals_per_sample_relabeling(series in prop::collection::vec((0..5_u8, 0..4_u8), 0..40), cuts in prop::collection::vec(any::<bool>(), 40)) {
         let rules = Rules::new(vec![
             Config { source_labels: vec!["a".into()], regex: "v0|v3".into(), action: Action::Drop, ..Config::default() },
             Config { source_labels: vec!["b".into()], regex: "v(.)".into(), target_label: "c".into(), ..Config::default() },
@@ -288,7 +285,7 @@ fn backends(values: &[&str]) -> Arc<Layout> {
     let mut builder = LayoutBuilder::default();
     values
         .iter()
-        .for_each(|value| builder.push([("__name__", "answered"), ("backend", *value)].into_iter()).unwrap());
+        .for_each(|value| builder.push([("__name__", "requests"), ("backend", *value)].into_iter()).unwrap());
     Arc::new(builder.finish())
 }
 
@@ -298,31 +295,31 @@ fn drop_backend(labels: &mut LabelsBuilder) -> bool {
 }
 
 #[test]
-fn of_series_that_become_equal_the_first_counts_unless_times_differ() {
+fn first_duplicate_wins_unless_timestamps_differ() {
     let mapper = LayoutMapper::new(100);
     assert!(mapper.map(batch(&backends(&["0"])), &mut drop_backend).is_some() && mapper.merged().is_none());
     let three = backends(&["0", "1", "2"]);
     for _ in 0..2 {
         assert_eq!(
             names(&mapper.map(batch(&three), &mut drop_backend).unwrap()),
-            [("answered".to_owned(), 0.0)]
+            [("requests".to_owned(), 0.0)]
         );
     }
     assert_eq!(mapper.stats().merged, 4);
-    assert_eq!(mapper.merged().unwrap().to_string(), "{__name__=\"answered\"}");
+    assert_eq!(mapper.merged().unwrap().to_string(), "{__name__=\"requests\"}");
     let pushed = Batch { timestamps: Some(Arc::new([1, 2, 3])), ..batch(&three) };
     assert_eq!(
         mapper.map(pushed, &mut drop_backend).unwrap().len(),
         3,
-        "samples of one series at three times"
+        "three samples with distinct timestamps"
     );
     let pushed = Batch { timestamps: Some(Arc::new([1, 2, 2])), ..batch(&three) };
     let left = mapper.map(pushed, &mut drop_backend).unwrap();
-    assert_eq!((&*left.values, left.layout.len()), (&[0.0, 1.0][..], 2), "two of them at one time");
+    assert_eq!((&*left.values, left.layout.len()), (&[0.0, 1.0][..], 2), "two samples share a timestamp");
 }
 
 #[test]
-fn a_marker_of_a_series_that_goes_on_is_dropped() {
+fn marker_for_a_live_series_is_dropped() {
     let (mapper, next) = (LayoutMapper::new(100), LayoutMapper::new(100));
     let markers = |ended: &[&str], living: &[&Arc<Layout>]| {
         let living = living.iter().map(|layout| (*layout).clone()).collect();
@@ -342,11 +339,11 @@ fn a_marker_of_a_series_that_goes_on_is_dropped() {
         left.layout.iter().map(|series| series.get("backend").unwrap().to_owned()).collect::<Vec<_>>(),
         ["2"]
     );
-    assert!(next.map(left, &mut drop_backend).is_none(), "a further edit judges them too");
+    assert!(next.map(left, &mut drop_backend).is_none(), "a later edit also checks the markers");
 }
 
 #[test]
-fn an_edit_that_comes_later_finds_no_equal_series() {
+fn distinct_removes_series_that_a_later_edit_would_merge() {
     let mapper = LayoutMapper::new(100);
     let mut later = |labels: &mut LabelsBuilder| labels.get("backend") != Some("0") && drop_backend(labels);
     let backend = |batch: &Batch| {
@@ -364,7 +361,7 @@ fn an_edit_that_comes_later_finds_no_equal_series() {
         assert_eq!((backend(&left), &*left.values), (vec!["0".to_owned(), "1".to_owned()], &[0.0, 1.0][..]));
         layouts.push(left.layout);
     }
-    assert!(Arc::ptr_eq(&layouts[0], &layouts[1]), "known layouts stay known");
+    assert!(Arc::ptr_eq(&layouts[0], &layouts[1]), "the layout is cached");
     assert_eq!(mapper.stats().merged, 4);
     let pushed = Batch { timestamps: Some(Arc::new([9, 1, 2, 2])), ..batch(&four) };
     assert_eq!(backend(&mapper.distinct(pushed, &mut later).unwrap()), ["0", "1", "2"]);
@@ -372,12 +369,12 @@ fn an_edit_that_comes_later_finds_no_equal_series() {
         living: Some(Arc::new([living.clone()])),
         ..Batch::markers(7, backends(&["1"]), 1000)
     };
-    assert!(mapper.distinct(markers(&backends(&["2"])), &mut later).is_none(), "the series goes on");
+    assert!(mapper.distinct(markers(&backends(&["2"])), &mut later).is_none(), "the series is still live");
     assert_eq!(mapper.distinct(markers(&layout(&[&["other"]])), &mut later).unwrap().len(), 1);
 }
 
 #[test]
-fn details_go_with_their_series_across_chunks() {
+fn details_follow_their_series_across_chunks() {
     let layout = layout(&[&["a", "b"], &["c", "b", "d"], &["e"]]);
     let exemplar = |value| Exemplar { labels: Labels::empty(), value, timestamp: None };
     let details = Details {
@@ -393,5 +390,5 @@ fn details_go_with_their_series_across_chunks() {
     assert_eq!((0..mapped.len() as u32).map(of_row).collect::<Vec<_>>(), expected);
     assert_eq!(*kept.created, [(2, 40)]);
     let only_b = batch(&layout).with_details(Details { created: Box::new([(1, 10)]), ..Details::default() });
-    assert!(mapper.map(only_b, &mut drop_b).unwrap().details.is_none(), "empty details are none");
+    assert!(mapper.map(only_b, &mut drop_b).unwrap().details.is_none(), "empty details become None");
 }

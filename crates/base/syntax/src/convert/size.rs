@@ -16,7 +16,8 @@ impl FromValue for ByteSize {
         match value {
             Value::String(text) => parse(text).map(Self).ok_or_else(|| {
                 ValueError::custom(format!(
-                    "{text:?} is not a number of bytes: write a number, or one with a unit like \"10MB\" or \"1MiB\""
+                    "{text:?} is not a number of bytes: use a number, optionally with a unit such as \
+                     \"10MB\" or \"1MiB\""
                 ))
             }),
             other => u64::from_value(other).map(Self),
@@ -73,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_texts_with_units_are_sizes() {
+    fn parses_sizes_with_and_without_units() {
         let cases = [
             ("0", 0),
             ("123", 123),
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_size_is_refused() {
+    fn rejects_invalid_sizes() {
         for text in ["", "x", "MB", "-1", "1kb", "1XB", "1 MB", "1.MB.", "9EB", "1iB", "1KMB", "ü"] {
             let error = ByteSize::from_value(&text.to_value()).unwrap_err().to_string();
             assert!(error.contains("is not a number of bytes"), "{text}: {error}");

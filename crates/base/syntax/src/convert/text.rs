@@ -8,7 +8,7 @@ use crate::value::{OptionalSecret, Secret, Value};
 
 /// Alloy's error for converting a secret to a string, with the remedy.
 const SECRET_TO_TEXT: &str =
-    "secrets may not be converted into strings; convert.nonsensitive() makes a string of one";
+    "secrets may not be converted into strings; use convert.nonsensitive() to convert explicitly";
 
 /// Converts a string, UTF-8 bytes, a number or a non-sensitive optional secret to a string. Null is an empty
 /// string.
@@ -221,7 +221,7 @@ macro_rules! text_enum {
                 match text {
                     $($text => ::core::result::Result::Ok(Self::$variant),)+
                     other => ::core::result::Result::Err(::std::format!(
-                        "{other:?} is none of {}", [$($text),+].join(", ")
+                        "{other:?} is not one of {}", [$($text),+].join(", ")
                     )),
                 }
             }

@@ -87,7 +87,7 @@ fn accepted(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), Fai
         kinds.join(" "),
         operator.as_str(),
         value.kind(),
-        if is_list { "; array.concat joins lists" } else { "" }
+        if is_list { "; use array.concat to join lists" } else { "" }
     );
     Err(fail_on(operand, &reason))
 }
@@ -114,7 +114,7 @@ fn holds(operator: BinaryOp, order: Option<Ordering>) -> bool {
 
 fn joined(expr: &BinaryExpr, left: &str, right: &str) -> Result<String, Failure> {
     if left.len() + right.len() > MAX_TEXT_BYTES {
-        return Err(fail_on(&expr.left, &format!("becomes longer than {MAX_TEXT_BYTES} bytes")));
+        return Err(fail_on(&expr.left, &format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }
     Ok([left, right].concat())
 }

@@ -68,7 +68,7 @@ impl Lexer<'_> {
                 span,
                 "single-quoted strings are not portable; use double quotes",
             )
-            .with_help(Some(format!("write {portable}, which Alloy understands as well"))),
+            .with_help(Some(format!("use {portable}, which Alloy also accepts"))),
         );
     }
 

@@ -21,7 +21,7 @@ impl Parser<'_> {
     /// height of their values.
     pub(super) fn fields(&mut self) -> (Vec<ObjectField>, usize) {
         let mut height = 0;
-        let help = "the fields of an object end with commas; if this is meant as a block, leave out the `=` before its `{`";
+        let help = "object fields must end with a comma; if this is a block, remove the `=` before `{`";
         let fields = self.list(TokenKind::RightBrace, "missing ',' in field list", Some(help), |parser| {
             let (key, literal) = parser.key();
             parser.expect(TokenKind::Assign);

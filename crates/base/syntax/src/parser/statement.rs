@@ -135,7 +135,7 @@ impl Parser<'_> {
         let open = self.expect(TokenKind::LeftBrace);
         let statements = self.nested(|_| Vec::new(), |parser| parser.statements(TokenKind::RightBrace));
         let unclosed =
-            || Some(format!("the block that begins in line {} is not closed", open.span.start.line));
+            || Some(format!("the block that starts on line {} is not closed", open.span.start.line));
         let close = self.helped(unclosed, |parser| parser.expect(TokenKind::RightBrace));
         let span = open.span.to(close.span);
         Block {

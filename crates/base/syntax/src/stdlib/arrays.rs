@@ -45,7 +45,7 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
     arguments.array(2)?;
     let keys: Vec<String> = arguments.get(2)?;
     if keys.is_empty() {
-        return Err(bad_argument(2, "must not be empty: it lists the keys to compare"));
+        return Err(bad_argument(2, "must list at least one key to compare"));
     }
     let passthrough = if arguments.0.len() == 4 { arguments.flag(3)? } else { false };
 
@@ -58,7 +58,7 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
                 combined.extend(arguments.array(0)?.get(index).cloned());
             }
             if combined.len() > MAX_ITEMS {
-                return Err(CallError::Other(format!("yields more than {MAX_ITEMS} items")));
+                return Err(CallError::Other(format!("result exceeds {MAX_ITEMS} items")));
             }
         }
     }

@@ -67,11 +67,11 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
             }
             out.push(']');
         }
-        Value::Function(_) => return Err("holds a function, which JSON cannot".to_owned()),
+        Value::Function(_) => return Err("contains a function, which cannot be encoded as JSON".to_owned()),
         Value::Object(_) | Value::Capsule(_) => {
-            let object = value
-                .to_object()
-                .ok_or_else(|| format!("holds a {}, which JSON cannot", value.described()))?;
+            let object = value.to_object().ok_or_else(|| {
+                format!("contains a {}, which cannot be encoded as JSON", value.described())
+            })?;
             out.push('{');
             for (index, (name, field)) in object.iter().enumerate() {
                 out.push_str(if index == 0 { "" } else { "," });
@@ -89,7 +89,7 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
 /// Formats a float like Go's JSON encoder, which uses an exponent only outside the range from 1e-6 to 1e21.
 fn float(number: f64) -> Result<String, String> {
     if !number.is_finite() {
-        return Err(format!("JSON cannot hold {number}"));
+        return Err(format!("cannot encode {number} as JSON"));
     }
     if number == 0.0 || (1e-6..1e21).contains(&number.abs()) {
         return Ok(number.to_string());

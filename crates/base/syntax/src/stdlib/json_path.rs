@@ -26,7 +26,7 @@ pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let path = portable(path.trim());
     let parsed = JsonPath::parse(&path).map_err(|error| {
         let rest = path.get(error.position()..).unwrap_or_default();
-        bad_argument(1, format!("is not a valid JSONPath from `{rest}` on"))
+        bad_argument(1, format!("is not a valid JSONPath: syntax error at `{rest}`"))
     })?;
     let items = parsed.query(&json).into_iter().map(|item| value(item.clone(), &natural));
     Ok(Value::array(items.collect()))

@@ -53,7 +53,9 @@ impl FromStr for Stability {
             .into_iter()
             .find(|level| level.as_str() == text)
             .ok_or_else(|| {
-                format!("{text:?} is none of \"experimental\", \"public-preview\", \"generally-available\"")
+                format!(
+                    "{text:?} is not one of \"experimental\", \"public-preview\", \"generally-available\""
+                )
             })
     }
 }

@@ -11,7 +11,7 @@ fn text(text: impl AsRef<str>) -> Value {
 /// Builds a string of a known length, unless it would exceed the size limit.
 fn bounded(length: usize, build: impl FnOnce() -> String) -> Result<Value, CallError> {
     if length > MAX_TEXT_BYTES {
-        return Err(CallError::Other(format!("yields more than {MAX_TEXT_BYTES} bytes")));
+        return Err(CallError::Other(format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }
     Ok(text(build()))
 }
@@ -25,7 +25,7 @@ pub(super) fn format(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let format: String = arguments.get(0)?;
     let formatted = sprintf::sprintf(&format, rest);
     if formatted.len() > MAX_TEXT_BYTES {
-        return Err(CallError::Other(format!("yields more than {MAX_TEXT_BYTES} bytes")));
+        return Err(CallError::Other(format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }
     let hidden = rest.iter().any(sprintf::holds_secret);
     Ok(if hidden { Value::Secret(Secret::new(formatted)) } else { text(formatted) })

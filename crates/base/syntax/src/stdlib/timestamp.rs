@@ -90,7 +90,7 @@ mod tests {
     use super::{full, with_full_dates};
 
     #[test]
-    fn dates_are_written_in_full_and_nothing_else_is_one() {
+    fn normalizes_valid_dates_and_rejects_others() {
         for (text, date) in [
             ("2020-01-01", "2020-01-01T00:00:00Z"),
             ("2020-1-2 3:4:5.60", "2020-01-02T03:04:05.6Z"),
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn only_dates_without_quotes_change() {
+    fn only_unquoted_dates_are_normalized() {
         let yaml = "é: 2020-01-01 # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02]\nc: !!str 2020-01-03\n";
         let full = "é: 2020-01-01T00:00:00Z # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02T00:00:00Z]\nc: !!str 2020-01-03\n";
         assert_eq!(with_full_dates(yaml), full);

@@ -35,7 +35,7 @@ impl FromValue for Wire {
     }
 
     fn stand_in() -> Option<Self> {
-        Some(Self("stand-in"))
+        Some(Self("placeholder"))
     }
 }
 
@@ -59,7 +59,7 @@ struct Arguments {
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        assert_eq!(self.to, [Wire("stand-in")], "no list is empty only because its values are not known yet");
+        assert_eq!(self.to, [Wire("placeholder")], "a list of pending values must not be empty");
         if self.low > self.high { Err("low is greater than high".to_owned()) } else { Ok(()) }
     }
 }
@@ -87,7 +87,7 @@ fn decode(body: &str) -> Result<Arguments, Vec<String>> {
 }
 
 #[test]
-fn hooks_run_where_only_wires_are_open() {
+fn validation_runs_when_only_receivers_are_pending() {
     assert!(decode("to = [a.b.c.out]\nlow = 1\nhigh = known").is_ok());
     assert_eq!(
         decode("to = a.b.c.all\nlow = 8\nhigh = known"),
@@ -96,18 +96,18 @@ fn hooks_run_where_only_wires_are_open() {
 }
 
 #[test]
-fn a_value_that_is_not_known_yet_is_no_error_and_no_default() {
+fn pending_value_is_neither_an_error_nor_a_default() {
     assert_eq!(
         decode("to = [late]\nlow = 5\nhigh = late.value"),
         Err(vec![]),
-        "5 > 0 would be said of the default"
+        "validation must not run against the default value"
     );
     assert_eq!(decode("to = [late]\ninner {\n\tpassword = \"p\"\n\tuser = late\n}"), Err(vec![]));
     assert_eq!(decode("to = [late]\nnames = [\"x\", late.y]"), Err(vec![]));
 }
 
 #[test]
-fn what_is_wrong_beside_it_is_told() {
+fn other_errors_are_reported_alongside_pending_values() {
     let errors = decode("to = [late]\nlow = late\nhigh = \"x\"\nextra = 1\ninner {\n\tpassword = \"p\"\n}")
         .unwrap_err();
     assert_eq!(
@@ -121,12 +121,12 @@ fn what_is_wrong_beside_it_is_told() {
     assert_eq!(
         decode("to = [late]\nnames = { x = late }").unwrap_err().len(),
         1,
-        "an object is no list, whatever is in it"
+        "an object is rejected as a list even if it contains pending values"
     );
 }
 
 #[test]
-fn only_whole_names_are_awaited() {
+fn only_exact_names_are_pending() {
     let errors = decode("to = [late]\nlow = later\nhigh = a.b.cc").unwrap_err();
     assert_eq!(errors, ["2:7: identifier \"later\" does not exist", "3:8: identifier \"a\" does not exist"]);
 }
@@ -161,7 +161,7 @@ fn wrong(body: &str) -> Option<(String, Option<String>)> {
 }
 
 #[test]
-fn references_of_the_wrong_type_are_answered_with_the_right_one() {
+fn wrong_reference_type_suggests_a_fix() {
     for (body, message, help) in [
         ("to = [a.b.c]", "a.b.c should be wire, got object", "[a.b.c.out]"),
         ("to = a.b.c.out", "a.b.c.out should be array, got capsule", "[a.b.c.out]"),
@@ -190,7 +190,7 @@ fn references_of_the_wrong_type_are_answered_with_the_right_one() {
 }
 
 #[test]
-fn references_of_the_right_type_and_those_that_nobody_can_judge_pass() {
+fn references_of_correct_or_unknown_type_pass() {
     for body in [
         "to = [a.b.c.out, a.b.c.out]",
         "to = array.concat(a.b.c.all, [a.b.c.out])",

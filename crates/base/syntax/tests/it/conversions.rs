@@ -19,7 +19,7 @@ fn convert<T: FromValue>(expression: &str) -> Result<T, String> {
 }
 
 #[test]
-fn numbers_become_texts_without_exponent() {
+fn numbers_convert_to_strings_without_exponent() {
     for (expression, expected) in [
         ("1", "1"),
         ("1.0", "1"),
@@ -35,7 +35,7 @@ fn numbers_become_texts_without_exponent() {
 }
 
 #[test]
-fn texts_become_numbers_in_three_ways() {
+fn strings_convert_to_signed_unsigned_and_float() {
     assert_eq!(convert::<i64>("\"-5\""), Ok(-5));
     assert_eq!(convert::<f64>("\"1.5\""), Ok(1.5));
     assert_eq!(convert::<f64>("\"1e3\""), Ok(1000.0));
@@ -53,7 +53,7 @@ fn texts_become_numbers_in_three_ways() {
 }
 
 #[test]
-fn floats_lose_their_fraction_and_what_is_out_of_range_is_refused() {
+fn floats_truncate_and_out_of_range_is_rejected() {
     assert_eq!(convert::<i32>("2.9"), Ok(2));
     assert_eq!(convert::<i32>("-2.9"), Ok(-2));
     assert_eq!(convert::<u16>("70000"), Err("should be between 0 and 65535, got 70000".to_owned()));
@@ -65,7 +65,7 @@ fn floats_lose_their_fraction_and_what_is_out_of_range_is_refused() {
 }
 
 #[test]
-fn nothing_becomes_a_bool() {
+fn other_types_do_not_convert_to_bool() {
     assert_eq!(convert::<bool>("\"true\""), Err("should be bool, got string".to_owned()));
     assert_eq!(convert::<bool>("1"), Err("should be bool, got number".to_owned()));
     assert_eq!(convert::<bool>("true"), Ok(true));
@@ -84,7 +84,7 @@ fn null_is_the_zero_value() {
 }
 
 #[test]
-fn errors_in_containers_tell_the_way() {
+fn container_errors_include_the_path() {
     assert_eq!(convert::<Vec<u64>>("[1, \"x\"]"), Err("[1] should be number, got string".to_owned()));
     assert_eq!(
         convert::<BTreeMap<String, Vec<u64>>>("{a = [1], b = [1, [2]]}"),
@@ -95,7 +95,7 @@ fn errors_in_containers_tell_the_way() {
 }
 
 #[test]
-fn durations_are_read_as_in_go() {
+fn parses_durations_like_go() {
     for (text, nanos) in [
         ("0", 0_u64),
         ("1ns", 1),
@@ -130,7 +130,7 @@ fn durations_are_read_as_in_go() {
 }
 
 #[test]
-fn durations_are_written_as_in_go() {
+fn formats_durations_like_go() {
     for (nanos, text) in [
         (0_u64, "0s"),
         (1, "1ns"),
@@ -148,17 +148,17 @@ fn durations_are_written_as_in_go() {
 }
 
 #[test]
-fn secrets_go_one_way() {
+fn secrets_do_not_convert_to_strings() {
     assert_eq!(convert::<Secret>("\"x\"").unwrap().expose(), "x");
     assert_eq!(convert::<Secret>("closed").unwrap().expose(), "hunter3");
     assert_eq!(
         convert::<String>("secret"),
-        Err("secrets may not be converted into strings; convert.nonsensitive() makes a string of one"
+        Err("secrets may not be converted into strings; use convert.nonsensitive() to convert explicitly"
             .to_owned())
     );
     assert_eq!(
         convert::<String>("closed"),
-        Err("secrets may not be converted into strings; convert.nonsensitive() makes a string of one"
+        Err("secrets may not be converted into strings; use convert.nonsensitive() to convert explicitly"
             .to_owned())
     );
     assert_eq!(convert::<String>("open"), Ok("open".to_owned()));
@@ -168,7 +168,7 @@ fn secrets_go_one_way() {
 }
 
 #[test]
-fn secrets_stay_secret_when_texts_are_added() {
+fn concatenation_with_a_secret_is_secret() {
     for expression in [
         "secret + \"a\"",
         "\"a\" + secret",
@@ -222,7 +222,7 @@ impl FromStr for Celsius {
         text.strip_suffix("°C")
             .and_then(|n| n.parse().ok())
             .map(Self)
-            .ok_or_else(|| format!("{text:?} is no temperature"))
+            .ok_or_else(|| format!("{text:?} is not a temperature"))
     }
 }
 
@@ -245,14 +245,14 @@ syntax::text_enum! {
 }
 
 #[test]
-fn types_with_a_text_form_are_read_from_texts() {
+fn text_value_types_parse_from_strings() {
     assert_eq!(convert::<Celsius>("\"21°C\""), Ok(Celsius(21)));
-    assert_eq!(convert::<Celsius>("21"), Err("\"21\" is no temperature".to_owned()));
+    assert_eq!(convert::<Celsius>("21"), Err("\"21\" is not a temperature".to_owned()));
     assert_eq!(Celsius::type_name(), "temperature");
     assert_eq!(Celsius(3).to_value().as_str(), Some("3°C"));
 
     assert_eq!(convert::<Action>("\"drop\""), Ok(Action::Drop));
-    assert_eq!(convert::<Action>("\"Drop\""), Err("\"Drop\" is none of keep, drop".to_owned()));
+    assert_eq!(convert::<Action>("\"Drop\""), Err("\"Drop\" is not one of keep, drop".to_owned()));
     assert_eq!(Action::ALL, [Action::Keep, Action::Drop]);
     assert_eq!(Action::Keep.to_string(), "keep");
 }
@@ -372,7 +372,7 @@ fn capsules_with_fields_can_be_read_like_objects() {
 }
 
 #[test]
-fn capsules_come_back_as_their_own_type_or_are_refused_by_name() {
+fn capsule_downcasts_or_fails_with_type_names() {
     let value = capsules("receiver").unwrap();
     let back: Arc<Receiver> = capsule_from_value(&value, "Receiver").unwrap();
     assert!(Value::Capsule(back) == value);
@@ -386,7 +386,7 @@ fn capsules_come_back_as_their_own_type_or_are_refused_by_name() {
 }
 
 #[test]
-fn a_value_error_reads_from_the_outside_in() {
+fn value_error_path_starts_at_the_outermost_field() {
     let error = ValueError::mismatch("number", &Value::Bool(true)).at_index(2).in_field("a").in_field("b");
     assert_eq!(error.to_string(), ".b.a[2] should be number, got bool");
     assert_eq!(error.static_reason(), "expected number, got bool");

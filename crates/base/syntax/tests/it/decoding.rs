@@ -7,7 +7,7 @@ use crate::blocks::{Arguments, Queue, decode, messages, parsed, scope};
 use syntax::{Block as _, Sources, Value};
 
 #[test]
-fn every_error_of_a_body_is_told_in_order() {
+fn reports_all_errors_in_source_order() {
     let errors = decode(
         r#"
 intervall = "1m"
@@ -58,7 +58,7 @@ stage.match { }
 }
 
 #[test]
-fn what_is_missing_comes_after_what_is_wrong_and_points_at_the_header() {
+fn missing_fields_are_reported_last_at_the_header() {
     let file = parsed("comp.onent \"a\" {\n\tlimit = true\n}");
     let block = file.body.blocks().next().unwrap();
     let errors = Arguments::decode_component(block, &scope()).unwrap_err();
@@ -72,7 +72,7 @@ fn what_is_missing_comes_after_what_is_wrong_and_points_at_the_header() {
 }
 
 #[test]
-fn a_label_that_a_map_cannot_have_is_told() {
+fn map_block_rejects_a_label() {
     let errors = decode("url = \"x\"\nlabels \"l\" { }").unwrap_err();
     assert_eq!(messages(&errors), ["f:2:1: block \"labels\" requires empty label"]);
 }
@@ -89,13 +89,13 @@ fn validation_runs_last_on_squashed_and_nested_blocks_too() {
 }
 
 #[test]
-fn null_unsets_what_has_no_zero_value_and_zeroes_the_rest() {
+fn null_decodes_to_none_or_the_zero_value() {
     let arguments = decode("url = null\ninterval = null\nlimit = null").unwrap();
     assert_eq!((arguments.url.as_str(), arguments.interval, arguments.limit), ("", Duration::ZERO, None));
 }
 
 #[test]
-fn value_errors_lead_into_literals_and_print_the_way_from_there() {
+fn value_errors_point_into_literals_with_a_path() {
     let scope = scope().with(
         "key_value",
         Value::object(
@@ -129,7 +129,7 @@ fn messages_about_secrets_do_not_quote_them() {
 }
 
 #[test]
-fn the_static_check_finds_what_can_be_known_without_values() {
+fn static_check_finds_errors_without_evaluating() {
     let file = parsed(
         r#"
 intervall = "1m"
@@ -191,7 +191,7 @@ fn the_static_check_of_a_component_ignores_its_label() {
 }
 
 #[test]
-fn suggestions_are_drawn_below_the_excerpt() {
+fn suggestions_are_rendered_below_the_excerpt() {
     let source = "url = \"x\"\nintervall = \"1m\"\n";
     let errors = decode(source).unwrap_err();
     let sources: Sources = [("f", source)].into_iter().collect();

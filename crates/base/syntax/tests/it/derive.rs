@@ -68,7 +68,7 @@ fn a_full_body_decodes_with_blocks_in_source_order() {
 }
 
 #[test]
-fn the_body_shows_what_differs_from_the_defaults() {
+fn to_body_omits_default_values() {
     let body = decode(FULL).unwrap().to_body();
     let text: String = body.iter().map(ToString::to_string).collect();
     assert_eq!(
@@ -114,7 +114,7 @@ labels {
 }
 
 #[test]
-fn what_is_shown_decodes_to_the_same_again() {
+fn rendered_body_round_trips() {
     let arguments =
         decode(&FULL.replace("headers = {\"X-Token\" = \"hunter2\"}", "").replace("hunter2", "(secret)"))
             .unwrap();
@@ -159,7 +159,7 @@ fn exports_become_an_object_with_every_field() {
 }
 
 #[test]
-fn an_absent_block_with_required_fields_is_missing_unless_it_may_be() {
+fn absent_block_with_required_fields_is_an_error() {
     #[derive(syntax::Block, Debug)]
     struct Outer {
         #[syntax(block)]
@@ -189,7 +189,7 @@ fn an_absent_block_with_required_fields_is_missing_unless_it_may_be() {
 }
 
 #[test]
-fn doc_comments_of_fields_reach_the_schema_whole() {
+fn schema_contains_full_field_doc_comments() {
     #[derive(syntax::Block, Debug)]
     struct Documented {
         /// First line,
@@ -200,6 +200,6 @@ fn doc_comments_of_fields_reach_the_schema_whole() {
         password: Secret,
     }
     let fields: &[Field] = &Documented::schema().fields;
-    assert_eq!(fields[1].default.as_deref(), Some("\"\""), "an empty secret is no secret");
+    assert_eq!(fields[1].default.as_deref(), Some("\"\""), "an empty secret is not redacted");
     assert_eq!(fields[0].doc, "First line,\nsecond line.\n\nNext paragraph.");
 }

@@ -17,7 +17,7 @@ fn drawn(source: &str, start: (u32, u32), end: (u32, u32)) -> String {
 }
 
 #[test]
-fn one_line_is_marked_from_start_to_end_with_a_line_around() {
+fn single_line_span_is_underlined_with_context() {
     assert_eq!(
         drawn("before\n\tattr = 1\nafter\nfar\n", (2, 2), (2, 6)),
         "Error: t:2:2: msg\n\n1 | before\n2 |     attr = 1\n  |     ^^^^\n3 | after\n"
@@ -25,7 +25,7 @@ fn one_line_is_marked_from_start_to_end_with_a_line_around() {
 }
 
 #[test]
-fn an_empty_span_marks_one_character_even_behind_the_line() {
+fn empty_span_marks_one_character() {
     assert_eq!(drawn("foo,bar", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo,bar\n  |    ^\n");
     assert_eq!(drawn("foo", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo\n  |    ^\n");
 }
@@ -37,7 +37,7 @@ fn line_numbers_are_padded_to_the_widest() {
 }
 
 #[test]
-fn several_lines_get_a_gutter_and_two_rows_of_marks() {
+fn multiline_span_has_gutter_and_two_marker_rows() {
     let source = "BEGIN\nbefore START\nTEXT\n\tTEXT\n\t\tDONE after\nEND";
     assert_eq!(
         drawn(source, (2, 8), (5, 7)),
@@ -54,7 +54,7 @@ fn several_lines_get_a_gutter_and_two_rows_of_marks() {
 }
 
 #[test]
-fn several_diagnostics_are_kept_apart_by_a_blank_line() {
+fn diagnostics_are_separated_by_a_blank_line() {
     let all: Diagnostics = [diagnostic("t", (1, 1), (1, 2), "one"), diagnostic("u", (1, 1), (1, 2), "two")]
         .into_iter()
         .collect();
@@ -66,7 +66,7 @@ fn several_diagnostics_are_kept_apart_by_a_blank_line() {
 }
 
 #[test]
-fn without_its_source_only_the_message_is_shown() {
+fn excerpt_is_omitted_without_source() {
     let all = Diagnostics::from(diagnostic("t", (7, 1), (7, 2), "msg").with_help(Some("do this")));
     assert_eq!(all.render(&Sources::new(), false), "Error: t:7:1: msg\n  help: do this\n");
     let other: Sources = [("t", "too\nshort")].into_iter().collect();
@@ -74,14 +74,14 @@ fn without_its_source_only_the_message_is_shown() {
 }
 
 #[test]
-fn very_long_lines_are_cut() {
+fn very_long_lines_are_truncated() {
     let text = drawn(&"x".repeat(1_000_000), (1, 2), (1, 1_000_000));
     assert!(text.len() < 1000, "{}", text.len());
     assert!(text.contains(" …\n"));
 }
 
 #[test]
-fn colour_marks_severity_and_message() {
+fn color_highlights_severity_and_message() {
     let sources: Sources = [("t", "a")].into_iter().collect();
     let file: Arc<str> = "t".into();
     let warning = Diagnostic::warning(
@@ -109,7 +109,7 @@ fn a_list_prints_its_first_and_counts_the_rest() {
 }
 
 #[test]
-fn errors_and_warnings_can_be_told_apart() {
+fn splits_errors_from_warnings() {
     let file: Arc<str> = "t".into();
     let warning = Diagnostic::warning(&file, Span::default(), "w");
     let mut all = Diagnostics::from(warning);
@@ -123,7 +123,7 @@ fn errors_and_warnings_can_be_told_apart() {
 }
 
 #[test]
-fn files_are_read_in_unicodes_usual_encodings_and_refused_by_name_in_others() {
+fn accepts_utf8_and_utf16_and_rejects_other_encodings() {
     let message = |bytes: &[u8]| syntax::source_from_bytes("f", bytes).unwrap_err().to_string();
     assert_eq!(syntax::source_from_bytes("f", b"\xff\xfea\0").unwrap(), "a");
     assert_eq!(syntax::source_from_bytes("f", b"\xfe\xff\0a").unwrap(), "a");

@@ -44,7 +44,7 @@ fn unset() -> (Severity, String) {
 }
 
 #[test]
-fn an_unset_variable_is_named_and_the_rest_is_judged() {
+fn unset_variable_is_a_warning_and_other_errors_remain() {
     assert_eq!(findings("url = \"x\"\nport = sys.env(\"UNSET\")"), [unset()]);
     assert_eq!(findings("url = sys.env(\"UNSET\")"), [unset()], "the hook names the argument");
     assert_eq!(findings("url = env(\"UNSET\") + \"\""), [unset()]);
@@ -53,7 +53,7 @@ fn an_unset_variable_is_named_and_the_rest_is_judged() {
 }
 
 #[test]
-fn variables_that_do_no_harm_or_have_none_to_do_with_it_are_not_mentioned() {
+fn harmless_or_unrelated_variables_are_not_reported() {
     assert_eq!(findings("url = \"x\"\nname = sys.env(\"UNSET\")"), []);
     assert_eq!(findings("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), 5)"), []);
     let errors = findings("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), \"x\")");
@@ -63,7 +63,7 @@ fn variables_that_do_no_harm_or_have_none_to_do_with_it_are_not_mentioned() {
 }
 
 #[test]
-fn what_is_wrong_beside_a_variable_is_told() {
+fn errors_next_to_an_unset_variable_are_reported() {
     let errors = findings("url = \"x\"\nlabels = {a = sys.env(\"UNSET\"), b = [1]}");
     assert_eq!(errors, [(Severity::Error, "[1] should be string, got array".to_owned())]);
     let errors = findings("url = \"x\"\nlabels = {\"A B\" = \"1\", b = sys.env(\"UNSET\")}");

@@ -17,7 +17,7 @@ fn assert_errors(table: &[(&str, &str)]) {
 }
 
 #[test]
-fn numbers_are_octal_after_a_zero_and_become_floats_when_too_large() {
+fn number_literals_support_octal_and_overflow_to_float() {
     assert_values(&[
         ("0", "0"),
         ("010", "8"),
@@ -33,7 +33,7 @@ fn numbers_are_octal_after_a_zero_and_become_floats_when_too_large() {
         ("1e-2", "0.01"),
         ("-9223372036854775808", "-9223372036854775808"),
     ]);
-    assert_errors(&[("1e400", "1e400 is out of the range of numbers")]);
+    assert_errors(&[("1e400", "1e400 is out of range for a number")]);
 }
 
 #[test]
@@ -78,12 +78,12 @@ fn arithmetic_truncates_wraps_and_promotes() {
 }
 
 #[test]
-fn a_huge_exponent_takes_no_time() {
+fn huge_exponent_evaluates_quickly() {
     assert_eq!(value("3 ^ 9223372036854775807"), "-6148914691236517205");
 }
 
 #[test]
-fn equality_takes_any_types_and_looks_deep() {
+fn equality_is_deep_and_accepts_any_types() {
     assert_values(&[
         ("1 == 1.0", "true"),
         ("1 == \"1\"", "false"),
@@ -98,7 +98,7 @@ fn equality_takes_any_types_and_looks_deep() {
 }
 
 #[test]
-fn order_compares_numbers_and_texts_by_bytes() {
+fn ordering_compares_numbers_and_string_bytes() {
     assert_values(&[
         ("1 < 1.5", "true"),
         ("-1 < 18446744073709551615", "true"),
@@ -116,7 +116,7 @@ fn order_compares_numbers_and_texts_by_bytes() {
 }
 
 #[test]
-fn logic_takes_bools_only_and_looks_at_both_sides() {
+fn logical_operators_need_bools_and_do_not_short_circuit() {
     assert_values(&[("true && false", "false"), ("false || true", "true"), ("!false", "true")]);
     assert_errors(&[
         ("true || 1", "1 should be one of [bool] for binop ||, got number"),
@@ -127,7 +127,7 @@ fn logic_takes_bools_only_and_looks_at_both_sides() {
 }
 
 #[test]
-fn addition_joins_texts_and_mixes_nothing() {
+fn addition_concatenates_strings_and_rejects_mixed_types() {
     assert_values(&[("\"a\" + \"b\" + \"c\"", "\"abc\"")]);
     assert_errors(&[
         ("\"a\" + 1", "1 should be string, got number"),
@@ -135,14 +135,15 @@ fn addition_joins_texts_and_mixes_nothing() {
         ("true + 1", "true should be one of [number string capsule] for binop +, got bool"),
         (
             "[1] + [2]",
-            "[1] should be one of [number string capsule] for binop +, got array; array.concat joins lists",
+            "[1] should be one of [number string capsule] for binop +, got array; use array.concat to \
+             join lists",
         ),
         ("\"a\" - \"b\"", "\"a\" should be one of [number] for binop -, got string"),
     ]);
 }
 
 #[test]
-fn fields_and_items_are_found_or_told_missing() {
+fn field_and_index_access() {
     assert_values(&[
         ("{a = {b = 1}}.a.b", "1"),
         ("{a = 1}[\"a\"]", "1"),
@@ -165,7 +166,7 @@ fn fields_and_items_are_found_or_told_missing() {
 }
 
 #[test]
-fn texts_unescape_and_raw_ones_do_not() {
+fn only_double_quoted_strings_are_unescaped() {
     assert_values(&[
         (r#""\x41\u00e9\U0001F600\101""#, "\"Aé😀A\""),
         (r#""\a\b\f\v""#, r#""\u0007\u0008\u000c\u000b""#),
@@ -179,7 +180,7 @@ fn texts_unescape_and_raw_ones_do_not() {
 }
 
 #[test]
-fn quoted_keys_are_taken_as_they_are_written() {
+fn quoted_keys_are_not_unescaped() {
     assert_values(&[
         (r#"{"a b" = 1}["a b"]"#, "1"),
         (r#"{"a\"b" = 1}[`a\"b`]"#, "1"),
@@ -200,7 +201,7 @@ fn a_missing_name_suggests_the_nearest_one() {
 }
 
 #[test]
-fn long_expressions_are_cut_in_messages() {
+fn long_expressions_are_truncated_in_messages() {
     let message = error(&format!("[\"{}\"] + 1", "x".repeat(1000)));
     assert!(message.len() < 250, "{message}");
     assert!(message.contains(" … should be one of"), "{message}");

@@ -26,11 +26,11 @@ fn compare(input: &Path, extension: &str, actual: &str) {
     }
     let expected =
         fs::read_to_string(&answer).unwrap_or_else(|error| panic!("{}: {error}", answer.display()));
-    assert_eq!(actual, expected, "{} differs; UPDATE_GOLDEN=1 renews it", answer.display());
+    assert_eq!(actual, expected, "{} differs; run with UPDATE_GOLDEN=1 to regenerate it", answer.display());
 }
 
 #[test]
-fn formatted_texts_are_as_expected_and_stay_so_when_formatted_again() {
+fn formatting_matches_golden_files_and_is_idempotent() {
     for input in inputs("format") {
         let source = fs::read_to_string(&input).unwrap();
         let name = input.file_name().unwrap().to_str().unwrap();
@@ -43,26 +43,26 @@ fn formatted_texts_are_as_expected_and_stay_so_when_formatted_again() {
 }
 
 #[test]
-fn diagnostics_are_drawn_as_expected() {
+fn diagnostics_match_golden_files() {
     for input in inputs("diagnostics") {
         let source = fs::read_to_string(&input).unwrap();
         let name = input.file_name().unwrap().to_str().unwrap();
         let (_, diagnostics) = syntax::parse(name, &source);
-        assert!(!diagnostics.is_empty(), "{name} has nothing wrong");
+        assert!(!diagnostics.is_empty(), "{name} has no diagnostics");
         let sources: Sources = [(name, source.as_str())].into_iter().collect();
         compare(&input, "drawn", &diagnostics.render(&sources, false));
     }
 }
 
 #[test]
-fn a_portable_alternative_is_a_warning_that_names_it_not_an_error() {
+fn non_portable_syntax_warns_with_a_replacement() {
     let (_, diagnostics) = syntax::parse("f", "# c\na = 'x'\n");
     let found: Vec<_> = diagnostics.iter().map(|d| (d.severity, d.help.clone().unwrap())).collect();
     assert_eq!(
         found,
         [
-            (Severity::Warning, "write // c, which Alloy understands as well".to_owned()),
-            (Severity::Warning, "write \"x\", which Alloy understands as well".to_owned()),
+            (Severity::Warning, "use // c, which Alloy also accepts".to_owned()),
+            (Severity::Warning, "use \"x\", which Alloy also accepts".to_owned()),
         ]
     );
 }

@@ -23,7 +23,7 @@ fn exercise(source: String) -> Vec<String> {
 }
 
 #[test]
-fn nesting_has_a_bound_that_is_told() {
+fn excessive_nesting_is_reported() {
     let deep = 20_000;
     for source in [
         format!("x = {}", "(".repeat(deep)),
@@ -56,7 +56,7 @@ fn nesting_has_a_bound_that_is_told() {
 }
 
 #[test]
-fn nesting_below_the_bound_works() {
+fn nesting_below_the_limit_is_accepted() {
     for source in [
         format!("x = {}1{}", "(".repeat(100), ")".repeat(100)),
         format!("x = {}1{}", "[".repeat(100), "]".repeat(100)),
@@ -72,7 +72,7 @@ fn nesting_below_the_bound_works() {
 }
 
 #[test]
-fn a_tree_may_not_be_higher_than_its_bound_however_it_is_built() {
+fn tree_height_limit_applies_across_brackets() {
     // Each bracket level holds a chain whose deepest operand is the next level.
     let mut source = "1".to_owned();
     for _ in 0..60 {
@@ -83,7 +83,7 @@ fn a_tree_may_not_be_higher_than_its_bound_however_it_is_built() {
 }
 
 #[test]
-fn the_number_of_diagnostics_has_a_bound() {
+fn diagnostic_count_is_limited() {
     let (_, diagnostics) = syntax::parse("f", &"a = @\n".repeat(5_000));
     assert_eq!(diagnostics.len(), 1000);
     let (_, diagnostics) = syntax::parse("f", &format!("{}x = \n", "# c\n".repeat(5_000)));
@@ -92,11 +92,11 @@ fn the_number_of_diagnostics_has_a_bound() {
 }
 
 #[test]
-fn the_size_of_a_source_has_a_bound() {
+fn source_size_is_limited() {
     let source = " ".repeat(MAX_SOURCE_BYTES + 1);
     let (file, diagnostics) = syntax::parse("f", &source);
     assert!(file.body.statements.is_empty());
-    assert_eq!(diagnostics.to_string(), "f: the file has 67108865 bytes; at most 67108864 are read");
+    assert_eq!(diagnostics.to_string(), "f: the file is 67108865 bytes, which exceeds the limit of 67108864");
     assert!(syntax::source_from_bytes("f", source.as_bytes()).is_err());
 }
 
@@ -220,7 +220,7 @@ proptest! {
     }
 
     #[test]
-    fn any_pieces_of_the_language_are_read_and_formatted_once_and_for_all(source in pieces()) {
+    fn arbitrary_fragments_parse_and_format_idempotently(source in pieces()) {
         let (file, diagnostics) = syntax::parse("f", &source);
         let sources: syntax::Sources = [("f", source.as_str())].into_iter().collect();
         let _ = diagnostics.render(&sources, false);
@@ -234,7 +234,7 @@ proptest! {
     }
 
     #[test]
-    fn what_a_value_prints_reads_back_as_the_value(text in any::<String>(), key in "[^`\\r\\x00\u{feff}]{0,8}", number in prop::num::f64::NORMAL) {
+    fn printed_values_round_trip(text in any::<String>(), key in "[^`\\r\\x00\u{feff}]{0,8}", number in prop::num::f64::NORMAL) {
         use syntax::{Number, Object, Value};
         let number = Value::Number(Number::Float(number));
         let value = Value::array(vec![Value::String(text.into()), number]);

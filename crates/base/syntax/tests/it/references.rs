@@ -14,7 +14,7 @@ fn found(source: &str) -> Vec<String> {
 }
 
 #[test]
-fn chains_are_as_long_as_they_can_be_and_end_at_calls_and_indices() {
+fn reference_chains_end_at_calls_and_indices() {
     assert_eq!(found("x = a.b.c"), ["1:5 a.b.c"]);
     assert_eq!(found("x = a.b[0].c"), ["1:5 a.b"]);
     assert_eq!(found("x = a.b(c.d).e"), ["1:5 a.b", "1:9 c.d"]);
@@ -26,7 +26,7 @@ fn chains_are_as_long_as_they_can_be_and_end_at_calls_and_indices() {
 }
 
 #[test]
-fn blocks_within_blocks_are_walked_in_order() {
+fn nested_blocks_are_walked_in_order() {
     assert_eq!(
         found("a = b\nc {\n\td = e.f\n\tg \"h\" {\n\t\ti = j\n\t}\n}\nk = l"),
         ["1:5 b", "3:6 e.f", "5:7 j", "8:5 l"]
@@ -34,7 +34,7 @@ fn blocks_within_blocks_are_walked_in_order() {
 }
 
 #[test]
-fn each_fragment_has_its_place() {
+fn each_segment_has_its_own_span() {
     let (file, _) = syntax::parse("f", "x = prometheus . scrape\n.y");
     let errors = syntax::references_in_body(&file.body);
     let places: Vec<String> =
@@ -54,7 +54,7 @@ fn a_child_scope_shadows_its_parent() {
 }
 
 #[test]
-fn values_are_put_under_a_path_beside_what_is_there() {
+fn insert_path_preserves_sibling_values() {
     let mut scope = Scope::new();
     scope.insert_path(&["a", "b", "one"], Value::Bool(true));
     scope.insert_path(&["a", "b", "two"], Value::Bool(false));
@@ -71,12 +71,14 @@ fn large_values_are_shared_not_copied() {
     let scope = Scope::new().with("a", Value::Array(items.clone()));
     let (file, _) = syntax::parse("f", "x = a");
     let attribute = file.body.attributes().next().unwrap();
-    let Value::Array(evaluated) = syntax::eval(&attribute.value, &scope).unwrap() else { panic!("an array") };
+    let Value::Array(evaluated) = syntax::eval(&attribute.value, &scope).unwrap() else {
+        panic!("expected an array")
+    };
     assert!(Arc::ptr_eq(&items, &evaluated));
 }
 
 #[test]
-fn warnings_that_nobody_takes_do_not_pile_up() {
+fn uncollected_warnings_are_capped() {
     let warnings = syntax::Warnings::new();
     let scope = syntax::stdlib::root(&syntax::StdlibOptions::default()).collecting(&warnings);
     let (file, _) = syntax::parse("f", "x = trim_space(\"a\")");

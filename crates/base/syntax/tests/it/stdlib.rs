@@ -16,7 +16,7 @@ fn assert_errors(table: &[(&str, &str)]) {
 }
 
 #[test]
-fn constants_are_in_gos_spelling() {
+fn constants_use_go_names() {
     assert_values(&[("constants.version", "\"v1.2.3\"")]);
     if cfg!(all(target_os = "linux", target_arch = "x86_64")) {
         assert_values(&[("constants.os", "\"linux\""), ("constants.arch", "\"amd64\"")]);
@@ -31,7 +31,7 @@ fn an_unknown_version_is_v0() {
 }
 
 #[test]
-fn the_environment_is_empty_where_it_is_not_set() {
+fn unset_environment_variable_is_empty() {
     let path = std::env::var("PATH").unwrap();
     assert_eq!(evaluate("sys.env(\"PATH\")").unwrap().as_str(), Some(path.as_str()));
     assert_values(&[
@@ -42,7 +42,7 @@ fn the_environment_is_empty_where_it_is_not_set() {
 }
 
 #[test]
-fn coalesce_skips_what_is_empty() {
+fn coalesce_skips_empty_values() {
     assert_values(&[
         ("coalesce()", "null"),
         ("coalesce(null, 0, false, \"\", [], {}, 5, 6)", "5"),
@@ -54,7 +54,7 @@ fn coalesce_skips_what_is_empty() {
 }
 
 #[test]
-fn nonsensitive_opens_secrets_and_accepts_texts() {
+fn nonsensitive_reveals_secrets_and_accepts_strings() {
     assert_values(&[
         ("convert.nonsensitive(secret)", "\"hunter2\""),
         ("convert.nonsensitive(closed)", "\"hunter3\""),
@@ -92,7 +92,7 @@ fn arrays_are_concatenated() {
 }
 
 #[test]
-fn maps_are_combined_where_all_keys_agree_and_the_right_one_wins() {
+fn combine_maps_merges_on_equal_keys_and_prefers_right() {
     assert_values(&[
         (
             r#"array.combine_maps([{a = "1", b = 2}, {a = "2"}], [{a = "1", b = 3}], ["a"])"#,
@@ -109,10 +109,7 @@ fn maps_are_combined_where_all_keys_agree_and_the_right_one_wins() {
         (r#"array.combine_maps([{a = 1}], [], ["a"], true)"#, "[]"),
     ]);
     assert_errors(&[
-        (
-            r"array.combine_maps([{a = 1}], [{a = 1}], [])",
-            "[] must not be empty: it lists the keys to compare",
-        ),
+        (r"array.combine_maps([{a = 1}], [{a = 1}], [])", "[] must list at least one key to compare"),
         (r"array.combine_maps([{a = 1}], [{a = 1}])", "array.combine_maps expected 3 or 4 args, got 2"),
         (r#"array.combine_maps([1], [{a = 1}], ["a"])"#, "1 should be object, got number"),
         (r#"array.combine_maps([], [], ["a"], 1)"#, "1 should be bool, got number"),
@@ -138,7 +135,7 @@ fn objects_are_grouped_in_order_of_appearance() {
 }
 
 #[test]
-fn json_numbers_are_floats_and_yaml_integers_stay() {
+fn json_numbers_are_floats_and_yaml_keeps_integers() {
     assert_values(&[
         (r"encoding.from_json(`{`+`}`)", "{}"),
         (
@@ -169,7 +166,7 @@ fn json_numbers_are_floats_and_yaml_integers_stay() {
 }
 
 #[test]
-fn objects_become_json_as_go_writes_it() {
+fn to_json_matches_go_output() {
     assert_values(&[
         (
             r#"encoding.to_json({b = "x<y>&", a = [1, 2.5, null, true], c = {d = 1e21, e = 1e20, f = 0.000001, g = 1e-7}})"#,
@@ -181,7 +178,8 @@ fn objects_become_json_as_go_writes_it() {
         ("encoding.to_json([1])", "[1] should be object, got array"),
         (
             "encoding.to_json({a = secret})",
-            "{a = secret} secrets may not be converted into strings; convert.nonsensitive() makes a string of one",
+            "{a = secret} secrets may not be converted into strings; use convert.nonsensitive() to \
+             convert explicitly",
         ),
     ]);
 }
@@ -240,12 +238,12 @@ fn json_paths_always_yield_a_list() {
     ] {
         assert_eq!(value(&format!("json_path({json}, {path:?})")), expected, "{path}");
     }
-    assert_eq!(error("json_path(`{}`, `$[`)"), "`$[` is not a valid JSONPath from `[` on");
+    assert_eq!(error("json_path(`{}`, `$[`)"), "`$[` is not a valid JSONPath: syntax error at `[`");
     assert!(error("json_path(`nope`, `$.a`)").contains("is not valid JSON"));
 }
 
 #[test]
-fn texts_are_cut_and_joined_as_in_go() {
+fn string_functions_match_go() {
     assert_values(&[
         (r#"string.join(["a", 1, 2.5], ",")"#, "\"a,1,2.5\""),
         (r#"string.join([], ",")"#, "\"\""),
@@ -270,14 +268,15 @@ fn texts_are_cut_and_joined_as_in_go() {
         (r#"string.trim_space("a", "b")"#, "string.trim_space expected 1 args, got 2"),
         (
             "string.trim_space(secret)",
-            "secret secrets may not be converted into strings; convert.nonsensitive() makes a string of one",
+            "secret secrets may not be converted into strings; use convert.nonsensitive() to convert \
+             explicitly",
         ),
         ("string.format()", "string.format expected at least 1 args, got 0"),
     ]);
 }
 
 #[test]
-fn format_never_fails_but_tells_mistakes_in_its_result() {
+fn format_reports_errors_in_its_result() {
     for (format, arguments, expected) in [
         ("%d|%5d|%-5d|%05d|%+d|% d", "1, 2, 3, 4, 5, 6", "1|    2|3    |00004|+5| 6"),
         ("%x %X %#x %o %b %c %q %U", "255, 255, 255, 8, 5, 65, 65, 65", "ff FF 0xff 10 101 A 'A' U+0041"),
@@ -325,17 +324,17 @@ fn formatting_a_secret_yields_a_secret() {
 }
 
 #[test]
-fn results_have_a_bound() {
+fn result_size_is_limited() {
     // Each call multiplies the length: without a bound the last one would need 10^12 bytes.
     let a = "\"aaaaaaaaaa\"";
     let squared = format!("string.replace({a}, \"\", {a})");
     let more = format!("string.replace(string.replace({squared}, \"\", {squared}), \"\", {squared})");
     let most = format!("string.replace({more}, \"\", {more})");
-    assert!(error(&most).ends_with("yields more than 67108864 bytes"), "{}", error(&most));
+    assert!(error(&most).ends_with("result exceeds 67108864 bytes"), "{}", error(&most));
 }
 
 #[test]
-fn deprecated_names_work_and_leave_a_warning() {
+fn deprecated_names_work_and_warn() {
     for (expression, old, new) in [
         ("env(\"NOT_SET_EITHER\")", "env", "sys.env"),
         ("nonsensitive(secret)", "nonsensitive", "convert.nonsensitive"),
@@ -365,7 +364,7 @@ fn deprecated_names_work_and_leave_a_warning() {
 }
 
 #[test]
-fn what_never_was_at_top_level_is_not() {
+fn namespaced_functions_have_no_top_level_alias() {
     for name in ["combine_maps", "group_by", "to_json", "url_encode", "url_decode", "path_join"] {
         assert_eq!(error(name), format!("identifier {name:?} does not exist"));
         assert!(!stdlib::is_name(name));
@@ -373,7 +372,7 @@ fn what_never_was_at_top_level_is_not() {
 }
 
 #[test]
-fn a_name_of_our_own_shadows_the_library_without_warning() {
+fn user_name_shadows_stdlib_without_warning() {
     let warnings = syntax::Warnings::new();
     let scope = crate::expressions::scope().with("env", syntax::Value::Bool(true)).collecting(&warnings);
     assert_eq!(evaluate_in("env", &scope).unwrap().to_string(), "true");

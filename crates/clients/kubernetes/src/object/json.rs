@@ -25,7 +25,7 @@ pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs,
         type Value = Pairs;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an object of texts")
+            f.write_str("an object with string values")
         }
 
         fn visit_unit<E>(self) -> Result<Pairs, E> {

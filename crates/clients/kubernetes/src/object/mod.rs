@@ -94,7 +94,7 @@ pub(crate) fn read<O: Object>(json: &RawValue) -> Option<O> {
     serde_json::from_str(json.get())
         .inspect_err(|error| {
             let (resource, object) = (O::RESOURCE.plural, Any::of(json).metadata.key());
-            tracing::warn!(resource, %object, %error, "an object of Kubernetes can't be read and is passed over");
+            tracing::warn!(resource, %object, %error, "skipping a Kubernetes object that failed to parse");
         })
         .ok()
 }

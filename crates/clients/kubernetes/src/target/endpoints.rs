@@ -33,7 +33,7 @@ impl Source for Endpoints {
         let state = self.metadata.annotations.get("endpoints.kubernetes.io/over-capacity");
         (state == Some("truncated")).then(|| {
             format!(
-                "the endpoints {} lack all addresses above 1000: use the role endpointslice",
+                "endpoints {} are truncated to 1000 addresses; use the endpointslice role",
                 self.metadata.key()
             )
         })

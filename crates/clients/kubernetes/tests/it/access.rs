@@ -22,7 +22,7 @@ fn allow_pods(server: &ApiServer) {
 }
 
 #[tokio::test]
-async fn a_token_file_is_read_again_and_roles_count() {
+async fn token_file_is_reread_and_rbac_applies() {
     let server = ApiServer::start().await;
     server.apply(pod("p", "1"));
     server.allow("first", "monitoring", "collector");
@@ -37,8 +37,8 @@ async fn a_token_file_is_read_again_and_roles_count() {
         Watches::shared().view::<Pod>(&access, Query { namespace: namespace.to_owned(), ..Query::default() })
     };
     let (mine, all) = (view("a"), view(""));
-    until("the allowed set", || mine.is_complete()).await;
-    until("a refusal", || all.trouble().is_some()).await;
+    until("the list of the allowed namespace", || mine.is_complete()).await;
+    until("an authorization error", || all.trouble().is_some()).await;
     let (_, refusal) = all.trouble().unwrap();
     assert_eq!(refusal.status, Some(403));
     assert!(refusal.message.contains("system:serviceaccount:monitoring:collector") && !all.is_complete());
@@ -53,7 +53,7 @@ async fn a_token_file_is_read_again_and_roles_count() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_kubeconfig_s_program_is_run_again_when_its_token_expires() {
+async fn credential_plugin_reruns_when_token_expires() {
     use std::os::unix::fs::PermissionsExt as _;
 
     let server = ApiServer::start().await;
@@ -80,7 +80,7 @@ async fn a_kubeconfig_s_program_is_run_again_when_its_token_expires() {
     std::fs::write(&config, text).unwrap();
     let query = Query { namespace: "a".to_owned(), ..Query::default() };
     let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), query);
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     server.revoke("t1");
     server.allow("t2", "monitoring", "collector");
     server.cut();
@@ -90,12 +90,12 @@ async fn a_kubeconfig_s_program_is_run_again_when_its_token_expires() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_kubeconfig_s_program_learns_of_the_cluster_and_its_user_may_act_as_another() {
+async fn plugin_receives_cluster_info_and_user_can_impersonate() {
     use std::os::unix::fs::PermissionsExt as _;
 
     let server = ApiServer::start().await;
     let folder = tempfile::tempdir().unwrap();
-    let (program, told) = (folder.path().join("who"), folder.path().join("told"));
+    let (program, told) = (folder.path().join("who"), folder.path().join("exec-info"));
     let script = format!(
         "#!/bin/sh\necho \"$KUBERNETES_EXEC_INFO\" > {}\necho '{{\"status\":{{\"token\":\"t\"}}}}'\n",
         told.display()
@@ -112,7 +112,7 @@ async fn a_kubeconfig_s_program_learns_of_the_cluster_and_its_user_may_act_as_an
     );
     std::fs::write(&config, text).unwrap();
     let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), Query::default());
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     let info: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(told).unwrap()).unwrap();
     let cluster = &info["spec"]["cluster"];
     assert_eq!(cluster["server"], server.url());
@@ -124,16 +124,16 @@ async fn a_kubeconfig_s_program_learns_of_the_cluster_and_its_user_may_act_as_an
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_kubeconfig_is_told() {
+async fn reports_invalid_kubeconfig() {
     let folder = tempfile::tempdir().unwrap();
     for (text, part) in [
-        ("hunter2: [", "it is no kubeconfig (line 1)"),
-        ("{}", "no context of the name that current-context says"),
+        ("hunter2: [", "invalid kubeconfig (line 1)"),
+        ("{}", "the context named by current-context was not found"),
     ] {
         let path = folder.path().join(part.len().to_string());
         std::fs::write(&path, text).unwrap();
         let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(path.clone()), Query::default());
-        until("trouble", || view.trouble().is_some()).await;
+        until("a watch error", || view.trouble().is_some()).await;
         let message = view.trouble().unwrap().1.message;
         assert!(message.contains(part) && message.contains(&path.display().to_string()), "{message}");
         assert!(!message.contains("hunter2"));
@@ -141,7 +141,7 @@ async fn what_is_wrong_with_a_kubeconfig_is_told() {
 }
 
 #[tokio::test]
-async fn a_kubeconfig_s_token_goes_before_its_program() {
+async fn static_token_overrides_credential_plugin() {
     let server = ApiServer::start().await;
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config");
@@ -153,6 +153,6 @@ async fn a_kubeconfig_s_token_goes_before_its_program() {
     );
     std::fs::write(&config, text).unwrap();
     let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), Query::default());
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(server.asked()[0].headers["authorization"], "Bearer t");
 }

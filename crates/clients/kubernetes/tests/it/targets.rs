@@ -56,7 +56,7 @@ async fn compare<S: Source>(server: &ApiServer, role: &str) {
 }
 
 #[tokio::test]
-async fn targets_have_the_labels_of_prometheus() {
+async fn target_labels_match_prometheus() {
     let server = ApiServer::start().await;
     let objects: Vec<Value> = serde_saphyr::from_str(include_str!("../data/objects.yaml")).unwrap();
     objects.into_iter().for_each(|object| server.apply(object));

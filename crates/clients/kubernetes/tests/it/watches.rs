@@ -32,25 +32,25 @@ fn asked(server: &ApiServer) -> (usize, usize) {
 }
 
 #[tokio::test]
-async fn a_view_follows_what_happens() {
+async fn view_tracks_creation_update_and_deletion() {
     let server = ApiServer::start().await;
     server.apply(pod("p", "1"));
     let mut view = view::<Pod>(&server);
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(seen(&view), set(&[("p", "1")]));
     server.apply(pod("q", "2"));
     server.apply(pod("p", "3"));
     until("changes", || seen(&view) == set(&[("p", "3"), ("q", "2")])).await;
     server.delete("pods", "a", "p");
-    until("an end", || seen(&view) == set(&[("q", "2")])).await;
+    until("the deletion", || seen(&view) == set(&[("q", "2")])).await;
     let news = kubernetes::Watched::news(&mut view);
     assert_eq!((news.events.added, news.events.updated, news.events.deleted, news.objects), (2, 1, 1, 1));
-    assert_eq!(asked(&server), (1, 0), "one connection told all of it");
+    assert_eq!(asked(&server), (1, 0), "one watch delivered all events");
     assert!(server.asked().iter().all(|asked| !asked.headers.contains_key("accept-encoding")));
 }
 
 #[tokio::test]
-async fn views_of_the_same_share_a_watch() {
+async fn identical_queries_share_one_watch() {
     let server = ApiServer::start().await;
     let views = [view::<Pod>(&server), view::<Pod>(&server)];
     let mine = Query { namespace: "a".to_owned(), labels: "x in (1,2)".to_owned(), fields: String::new() };
@@ -67,27 +67,27 @@ async fn views_of_the_same_share_a_watch() {
 }
 
 #[tokio::test]
-async fn a_cut_watch_goes_on_where_it_was() {
+async fn interrupted_watch_resumes_from_last_version() {
     let server = ApiServer::start().await;
     let view = view::<Pod>(&server);
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     for round in 0..5 {
         server.cut();
         let label = round.to_string();
         server.apply(pod("p", &label));
         until("the change", || seen(&view) == set(&[("p", &label)])).await;
     }
-    assert_eq!(asked(&server).0, 1, "the set was read once");
+    assert_eq!(asked(&server).0, 1, "the objects were listed once");
 }
 
 #[tokio::test]
-async fn what_can_t_go_on_begins_anew_and_the_old_set_stays_meanwhile() {
+async fn expired_version_relists_and_keeps_old_objects_meanwhile() {
     for is_status in [true, false] {
         let server = ApiServer::start().await;
         server.apply(pod("p", "1"));
         server.apply(pod("q", "1"));
         let view = view::<Pod>(&server);
-        until("the first set", || view.is_complete()).await;
+        until("the initial list", || view.is_complete()).await;
         server.faults(|faults| (faults.is_away, faults.is_gone_a_status) = (true, is_status));
         server.delete("pods", "a", "p");
         server.compact();
@@ -95,23 +95,23 @@ async fn what_can_t_go_on_begins_anew_and_the_old_set_stays_meanwhile() {
         assert_eq!(seen(&view).len(), 2);
         let kept = view.objects().get("a/q").unwrap();
         server.faults(|faults| faults.is_away = false);
-        until("the new set", || seen(&view) == set(&[("q", "1")])).await;
+        until("the relist", || seen(&view) == set(&[("q", "1")])).await;
         assert!(
             std::sync::Arc::ptr_eq(&kept, &view.objects().get("a/q").unwrap()),
-            "what has not changed is the same object"
+            "an unchanged object is reused"
         );
     }
 }
 
 #[tokio::test]
-async fn a_server_without_watch_lists_gives_pages() {
+async fn uses_pagination_without_streaming_lists() {
     let server = ApiServer::start().await;
     server.faults(|faults| faults.has_watch_list = false);
     for number in 0..1201 {
         server.apply(pod(&format!("p{number}"), "1"));
     }
     let view = view::<Pod>(&server);
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(seen(&view).len(), 1201);
     server.apply(pod("new", "1"));
     until("a change", || seen(&view).len() == 1202).await;
@@ -120,7 +120,7 @@ async fn a_server_without_watch_lists_gives_pages() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_and_nothing_is_lost() {
+async fn reports_error_and_recovers() {
     let server = ApiServer::start().await;
     let refusal = Refusal {
         retry_after: Some(0),
@@ -129,16 +129,16 @@ async fn a_refusal_is_told_and_nothing_is_lost() {
     server.faults(|faults| faults.refuse = Some(("/services".to_owned(), refusal)));
     let services = view::<Service>(&server);
     let pods = view::<Pod>(&server);
-    until("trouble", || services.trouble().is_some()).await;
+    until("a watch error", || services.trouble().is_some()).await;
     let (_, refusal) = services.trouble().unwrap();
-    assert_eq!(refusal.message, "the API server answers 429 Too Many Requests: storage is(re)initializing");
-    until("the others", || pods.is_complete()).await;
+    assert_eq!(refusal.message, "the API server returned 429 Too Many Requests: storage is(re)initializing");
+    until("the list of pods", || pods.is_complete()).await;
     server.faults(|faults| faults.refuse = None);
-    until("the end of it", || services.is_complete() && services.trouble().is_none()).await;
+    until("recovery", || services.is_complete() && services.trouble().is_none()).await;
 }
 
 #[tokio::test]
-async fn an_object_that_can_t_be_read_costs_no_other() {
+async fn invalid_object_does_not_affect_others() {
     let server = ApiServer::start().await;
     let mut odd = pod("odd", "1");
     odd["spec"] = json!({"containers": "none"});
@@ -146,16 +146,16 @@ async fn an_object_that_can_t_be_read_costs_no_other() {
     server.apply(pod("p", "1"));
     server.apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare", "namespace": "a", "labels": null}, "spec": null}));
     let view = view::<Pod>(&server);
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(seen(&view), set(&[("bare", ""), ("p", "1")]));
 }
 
 #[tokio::test]
-async fn of_namespaces_only_the_metadata_comes() {
+async fn requests_only_metadata_of_namespaces() {
     let server = ApiServer::start().await;
     server.apply(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a", "labels": {"team": ""}}, "status": {"phase": "Active"}}));
     let view = view::<Namespace>(&server);
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(
         kubernetes::object::Object::meta(&*view.objects().get("a").unwrap()).labels.get("team"),
         Some("")
@@ -165,7 +165,7 @@ async fn of_namespaces_only_the_metadata_comes() {
 }
 
 #[tokio::test]
-async fn what_goes_while_the_first_set_is_read_is_gone() {
+async fn deletion_during_initial_list_is_applied() {
     let server = ApiServer::start().await;
     server.faults(|faults| faults.completes_after = Duration::from_millis(300));
     server.apply(pod("p", "1"));
@@ -175,85 +175,85 @@ async fn what_goes_while_the_first_set_is_read_is_gone() {
     tokio::time::sleep(Duration::from_millis(50)).await;
     server.delete("pods", "a", "p");
     server.apply(pod("q", "2"));
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     assert_eq!(seen(&view), set(&[("q", "2")]));
 }
 
 #[tokio::test]
-async fn a_set_that_is_never_complete_is_read_in_pages() {
+async fn incomplete_streaming_list_falls_back_to_pagination() {
     let server = ApiServer::start().await;
     server.faults(|faults| faults.completes = false);
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
-    until("the set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     server.apply(pod("p", "2"));
     until("a change", || seen(&view) == set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
-async fn errors_of_a_version_lead_to_a_new_set() {
+async fn error_event_triggers_relist() {
     let server = ApiServer::start().await;
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     let error = Refusal::new(500, "InternalError", "etcd event received with PrevKv=nil");
     server.faults(|faults| faults.error_event = Some(error));
     server.cut();
     server.apply(pod("p", "2"));
-    until("the new set", || seen(&view) == set(&[("p", "2")])).await;
+    until("the relist", || seen(&view) == set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
-async fn a_gateway_s_timeout_costs_no_new_set() {
+async fn gateway_timeout_does_not_trigger_relist() {
     let server = ApiServer::start().await;
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), Refusal::new(504, "", "no upstream"))));
     server.cut();
-    until("trouble", || view.trouble().is_some()).await;
+    until("a watch error", || view.trouble().is_some()).await;
     server.faults(|faults| faults.refuse = None);
     server.apply(pod("p", "2"));
     until("the change", || seen(&view) == set(&[("p", "2")])).await;
-    assert_eq!(asked(&server).0, 1, "the set was read once");
+    assert_eq!(asked(&server).0, 1, "the objects were listed once");
 }
 
 #[tokio::test]
-async fn an_object_that_became_unreadable_can_be_deleted() {
+async fn unparsable_object_can_be_deleted() {
     let server = ApiServer::start().await;
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
-    until("the first set", || view.is_complete()).await;
+    until("the initial list", || view.is_complete()).await;
     let mut odd = pod("p", "2");
     odd["spec"] = json!({"containers": "none"});
     server.apply(odd);
     server.apply(pod("q", "1"));
     until("another change", || seen(&view) == set(&[("p", "1"), ("q", "1")])).await;
     server.delete("pods", "a", "p");
-    until("its end", || seen(&view) == set(&[("q", "1")])).await;
+    until("the deletion", || seen(&view) == set(&[("q", "1")])).await;
 }
 
 #[tokio::test]
-async fn a_wrong_selector_changes_nothing_for_others() {
+async fn invalid_selector_does_not_affect_other_watches() {
     let server = ApiServer::start().await;
     server.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s", "namespace": "a"}}));
     let wrong = Query { fields: "nonsense".to_owned(), ..Query::default() };
     let wrong = Watches::shared().view::<Pod>(&access(&server), wrong);
-    until("a refusal", || wrong.trouble().is_some()).await;
+    until("a watch error", || wrong.trouble().is_some()).await;
     let services = view::<Service>(&server);
-    until("the set", || services.is_complete()).await;
+    until("the initial list", || services.is_complete()).await;
     assert!(server.asked().iter().any(|asked| asked.uri.starts_with("/api/v1/services?watch=1")));
     let mut joined = view::<Service>(&server);
     assert_eq!(
         kubernetes::Watched::news(&mut joined).events.added,
         0,
-        "what others have counted is not counted again"
+        "earlier events are not counted again"
     );
 }
 
 /// After any sequence of events and faults, the view converges to the server's objects.
 #[tokio::test]
-async fn schedules_end_with_the_server_s_objects() {
+async fn view_converges_after_random_events_and_faults() {
     let one = |seed: u64| async move {
         let mut random = StdRng::seed_from_u64(seed);
         let server = ApiServer::start().await;
@@ -279,10 +279,8 @@ async fn schedules_end_with_the_server_s_objects() {
             tokio::time::sleep(Duration::from_millis(random.random_range(0..5))).await;
         }
         server.faults(|faults| faults.is_away = false);
-        until(&format!("the server's set with seed {seed}"), || {
-            view.is_complete() && seen(&view) == expected
-        })
-        .await;
+        until(&format!("convergence with seed {seed}"), || view.is_complete() && seen(&view) == expected)
+            .await;
     };
     futures_util::future::join_all((0..24).map(one)).await;
 }
@@ -305,11 +303,11 @@ fn error_event(code: u16, message: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn a_failed_streaming_list_falls_back_to_a_list_request_without_a_failure() {
+async fn failed_streaming_list_falls_back_without_reporting_failure() {
     let old_etcd = error_event(500, "the required storage feature RequestWatchProgress is disabled");
     for streamed in [old_etcd, (500, String::new()), (405, String::new()), (200, String::new())] {
         let (_server, mut view) = server_with_streaming_list(streamed.clone()).await;
-        until("the set", || view.is_complete() || view.trouble().is_some()).await;
+        until("the initial list", || view.is_complete() || view.trouble().is_some()).await;
         assert_eq!((view.news().failures, seen(&view)), (0, set(&[("p", "1")])), "{streamed:?}");
     }
 }

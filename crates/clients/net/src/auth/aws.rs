@@ -44,10 +44,11 @@ impl Keys {
     /// Creates a lease on these keys that ends at `expiry`, an RFC 3339 timestamp.
     fn until(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
         let Some(expiry) = expiry else { return Ok(Lease::new(self, None, EARLY)) };
-        let at: Timestamp = expiry.parse().map_err(|_| failed(WHO, "the credentials' expiry is no time"))?;
+        let at: Timestamp =
+            expiry.parse().map_err(|_| failed(WHO, "the credentials have an invalid expiration time"))?;
         let left = SystemTime::from(at).duration_since(SystemTime::now()).unwrap_or_default();
         if left.is_zero() {
-            return Err(failed(WHO, format!("the credentials have expired at {expiry}")));
+            return Err(failed(WHO, format!("the credentials expired at {expiry}")));
         }
         Ok(Lease::new(self, Some(left), EARLY))
     }
@@ -74,7 +75,9 @@ pub async fn region(config: &SigV4Config) -> Result<String, String> {
     let own = |error: StepError| error.cause;
     match chain.region() {
         Ok(region) => Ok(region),
-        Err(_) => chain.own_region().await.map_err(|error| format!("no region is given: {}", own(error))),
+        Err(_) => {
+            chain.own_region().await.map_err(|error| format!("no region is configured: {}", own(error)))
+        }
     }
 }
 

@@ -75,9 +75,8 @@ impl AzureTokens {
     pub(crate) async fn header(&self) -> Result<HeaderValue, StepError> {
         let fetch = || async {
             let token = self.fetch().await?;
-            let lifetime = token
-                .lifetime
-                .ok_or_else(|| failed(WHO, "the answer does not say how long the token holds"))?;
+            let lifetime =
+                token.lifetime.ok_or_else(|| failed(WHO, "the token response has no expiration time"))?;
             Ok(Lease::new(token.header, Some(lifetime), lifetime / 2))
         };
         self.known.get(|_| true, fetch).await
@@ -125,8 +124,9 @@ impl AzureTokens {
         }
         self.machine.token(client.as_deref(), &self.scope).await.map_err(|error| {
             let cause = error.cause.strip_prefix("azuread: ").unwrap_or(&error.cause).to_owned();
-            let before = "sdk: neither AZURE_CLIENT_SECRET nor AZURE_FEDERATED_TOKEN_FILE is set with tenant and client";
-            failed(WHO, format!("{before}, and of the machine's identity: {cause}"))
+            let before = "sdk: neither AZURE_CLIENT_SECRET nor AZURE_FEDERATED_TOKEN_FILE is set with a tenant ID \
+                 and client ID";
+            failed(WHO, format!("{before}, and the managed identity failed: {cause}"))
         })
     }
 

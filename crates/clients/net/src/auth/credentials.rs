@@ -136,7 +136,10 @@ impl Credentials {
                 }
                 let text = format!("{scheme} {}", secret.expose());
                 let unusable = || {
-                    StepError::new(Step::Credentials, "the secret holds characters that no header can hold")
+                    StepError::new(
+                        Step::Credentials,
+                        "the secret contains characters that are invalid in an HTTP header",
+                    )
                 };
                 sensitive(text.trim_end()).ok_or_else(unusable)?
             }
@@ -159,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_content_of_a_file_is_trimmed_and_what_a_user_wrote_is_not() {
+    fn trims_only_secrets_that_end_in_newline() {
         for (given, sent) in [
             ("s3cret", "s3cret"),
             (" s3cret ", " s3cret "),

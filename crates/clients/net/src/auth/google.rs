@@ -104,7 +104,7 @@ impl GoogleTokens {
         let wrong = |cause: String| failed(WHO, format!("{argument}: {}: {cause}", path.display()));
         let (_, content) = file::read(&path).map_err(|error| failed(WHO, format!("{argument}: {error}")))?;
         let content: Value =
-            serde_json::from_str(&content).map_err(|error| wrong(format!("is not JSON: {error}")))?;
+            serde_json::from_str(&content).map_err(|error| wrong(format!("invalid JSON: {error}")))?;
         let token = self.of_file(&content, self.scope).await.map_err(|fault| match fault {
             Fault::File(cause) => wrong(cause),
             Fault::Step(error) => error,
@@ -147,8 +147,9 @@ impl GoogleTokens {
                 "external_account" => self.of_external(file, scope).await,
                 "impersonated_service_account" => self.of_impersonated(file, scope).await,
                 other => {
-                    let known = "service_account, authorized_user, external_account and impersonated_service_account are";
-                    Err(Fault::File(format!("credentials of the type {other:?} are not supported; {known}")))
+                    let known = "use service_account, authorized_user, external_account or \
+                         impersonated_service_account";
+                    Err(Fault::File(format!("credentials of type {other:?} are not supported; {known}")))
                 }
             }
         })
@@ -196,7 +197,10 @@ impl GoogleTokens {
             .map_err(|error| failed(WHO, error))?;
         let answer = ask(&self.local, WHO, request).await.map_err(|error| {
             let cause = error.cause.strip_prefix("google_iam: ").unwrap_or(&error.cause).to_owned();
-            failed(WHO, format!("no credentials file is named, and of the metadata server: {cause}"))
+            failed(
+                WHO,
+                format!("no credentials file is configured, and the metadata server request failed: {cause}"),
+            )
         })?;
         answer.token()
     }
@@ -221,7 +225,7 @@ impl From<StepError> for Fault {
 }
 
 fn needed<'a>(file: &'a Value, name: &str) -> Result<&'a str, String> {
-    field(file, name).ok_or_else(|| format!("has no {name}"))
+    field(file, name).ok_or_else(|| format!("missing field {name}"))
 }
 
 fn field<'a>(file: &'a Value, name: &str) -> Option<&'a str> {

@@ -48,15 +48,15 @@ pub(crate) fn signed_by(
     let key = rsa(key)?;
     let mut signature = vec![0; key.public().modulus_len()];
     let result = key.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut signature);
-    result.map_err(|_| "nothing can be signed with the private_key".to_owned())?;
+    result.map_err(|_| "failed to sign with the private_key".to_owned())?;
     Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
 }
 
 fn rsa(key: &str) -> Result<RsaKeyPair, String> {
-    let unusable = |cause: &dyn std::fmt::Display| format!("the private_key can't be used: {cause}");
+    let unusable = |cause: &dyn std::fmt::Display| format!("cannot use the private_key: {cause}");
     // Discard the error, because it may contain parts of the key.
     let der =
-        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| unusable(&"it is no PEM private key"))?;
+        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| unusable(&"not a PEM private key"))?;
     match &der {
         PrivateKeyDer::Pkcs8(der) => {
             RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).map_err(|error| unusable(&error))
@@ -64,6 +64,6 @@ fn rsa(key: &str) -> Result<RsaKeyPair, String> {
         PrivateKeyDer::Pkcs1(der) => {
             RsaKeyPair::from_der(der.secret_pkcs1_der()).map_err(|error| unusable(&error))
         }
-        _ => Err(unusable(&"it is no RSA key")),
+        _ => Err(unusable(&"not an RSA key")),
     }
 }

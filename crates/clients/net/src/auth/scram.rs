@@ -104,10 +104,10 @@ impl Begun {
         let salt = part("s=").and_then(|salt| BASE64_STANDARD.decode(salt).ok());
         let rounds = part("i=").and_then(|rounds| rounds.parse::<NonZeroU32>().ok());
         let (Some(nonce), Some(salt), Some(rounds)) = (nonce, salt, rounds) else {
-            return Err("its answer to the login is none");
+            return Err("invalid SCRAM server-first message");
         };
         if rounds.get() > MAX_ROUNDS {
-            return Err("it asks for too many rounds of hashing");
+            return Err("the server requested too many SCRAM iterations");
         }
         let salted = self.hash.salted(password, &salt, rounds);
         let last = format!("c=biws,r={nonce}");
@@ -129,7 +129,7 @@ mod tests {
 
     /// The example of RFC 7677 §3.
     #[test]
-    fn the_proof_is_that_of_the_standard() {
+    fn proof_matches_rfc_7677_example() {
         let begun = Begun::with_nonce(Hash::Sha256, "user", "rOprNGfwEbeRWgbNEkqO".to_owned());
         let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
         let proven = begun.prove("pencil", first).unwrap();

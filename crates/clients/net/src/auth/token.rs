@@ -58,7 +58,7 @@ pub(crate) async fn ask(
     };
     tokio::time::timeout(TIMEOUT, exchange)
         .await
-        .unwrap_or_else(|_| Err(failed(who, format!("no answer within {TIMEOUT:?}"))))
+        .unwrap_or_else(|_| Err(failed(who, format!("no response within {TIMEOUT:?}"))))
 }
 
 /// Builds a POST request with a form-encoded body.
@@ -114,7 +114,7 @@ impl Answer {
             return Err(failed(self.who, format!("cannot fetch token: {}: {code}", self.status)));
         }
         let Some(text) = answer["access_token"].as_str().filter(|text| !text.is_empty()) else {
-            return Err(failed(self.who, "the answer has no access_token"));
+            return Err(failed(self.who, "the response has no access_token"));
         };
         let scheme = match answer["token_type"].as_str() {
             None => "Bearer",
@@ -122,8 +122,9 @@ impl Answer {
             Some(scheme) => scheme,
         };
         let header = sensitive(&format!("{scheme} {text}"));
-        let header =
-            header.ok_or_else(|| failed(self.who, "the token holds characters that no header can hold"))?;
+        let header = header.ok_or_else(|| {
+            failed(self.who, "the token contains characters that are invalid in an HTTP header")
+        })?;
         Ok(Token { header, lifetime: lifetime(&answer) })
     }
 }
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_come_as_json_or_as_a_form() {
+    fn parses_json_and_form_responses() {
         for (is_form, body, header, seconds) in [
             (false, r#"{"access_token":"t","token_type":"bearer","expires_in":60}"#, "Bearer t", Some(60)),
             (false, r#"{"access_token":"t","expires_in":"61"}"#, "Bearer t", Some(61)),
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_in_time_is_a_lifetime_too() {
+    fn expires_on_determines_lifetime() {
         let at = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() + 1000;
         let token =
             answer(200, false, &format!(r#"{{"access_token":"t","expires_on":"{at}"}}"#)).token().unwrap();
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_tell_the_code_and_nothing_else() {
+    fn errors_contain_only_status_and_code() {
         for (status, body, error) in [
             (
                 400,
@@ -193,11 +194,11 @@ mod tests {
             ),
             (200, r#"{"error":"slow_down"}"#, "test: cannot fetch token: 200 OK: slow_down"),
             (500, "hunter2", "test: cannot fetch token: 500 Internal Server Error: no reason given"),
-            (200, r#"{"access_token":""}"#, "test: the answer has no access_token"),
+            (200, r#"{"access_token":""}"#, "test: the response has no access_token"),
             (
                 200,
                 r#"{"access_token":"a\nhunter2"}"#,
-                "test: the token holds characters that no header can hold",
+                "test: the token contains characters that are invalid in an HTTP header",
             ),
         ] {
             assert_eq!(answer(status, false, body).token().unwrap_err().cause, error);

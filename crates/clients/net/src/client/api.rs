@@ -81,11 +81,14 @@ impl Api {
                 }
                 Some(next) => {
                     let host = next.host_str().unwrap_or_default();
-                    return Err(Missing::NoJson(format!("{}: the next page is at {host}", url.path())));
+                    return Err(Missing::NoJson(format!(
+                        "{}: the next page is on a different host, {host}",
+                        url.path()
+                    )));
                 }
             }
         }
-        Err(Missing::NoJson(format!("{}: more than {MAX_PAGES} pages", url.path())))
+        Err(Missing::NoJson(format!("{}: the list has more than {MAX_PAGES} pages", url.path())))
     }
 
     /// Fetches an absolute URL and returns the response with its parsed JSON.
@@ -99,18 +102,18 @@ impl Api {
         for (name, value) in &self.headers {
             // These are usually tokens. Marking them as sensitive removes them from redirects to other hosts.
             let value = sensitive(value)
-                .ok_or_else(|| Missing::NoJson(format!("the header {name} can't have its value")))?;
+                .ok_or_else(|| Missing::NoJson(format!("invalid value for header {name}")))?;
             request.headers_mut().insert(name, value);
         }
         let answer = self.client.ask(request, limit).await?;
         let value = serde_json::from_slice(&answer.body);
-        let value = value.map_err(|error| Missing::NoJson(format!("{path}: no JSON: {error}")))?;
+        let value = value.map_err(|error| Missing::NoJson(format!("{path}: invalid JSON: {error}")))?;
         Ok((answer, value))
     }
 }
 
 fn uri(url: &Url) -> Result<Uri, Missing> {
-    url.as_str().parse().map_err(|_| Missing::NoJson(format!("{} is no path", url.path())))
+    url.as_str().parse().map_err(|_| Missing::NoJson(format!("invalid URL path {}", url.path())))
 }
 
 /// Returns the URL with a query parameter added or replaced.
@@ -128,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parameter_takes_the_place_of_the_one_before() {
+    fn with_parameter_replaces_existing_value() {
         let url: Url = "http://a/b?page=1&per_page=50".parse().unwrap();
         assert_eq!(with_parameter(&url, "page", "2&").as_str(), "http://a/b?per_page=50&page=2%26");
     }

@@ -59,7 +59,7 @@ impl Client {
             let said = beginning(&body.unwrap_or_default());
             Err(NoAnswer::Refused { url: url.clone(), status, said })
         };
-        let late = || Err(failed(&format_args!("no answer within {limit:?}")));
+        let late = || Err(failed(&format_args!("no response within {limit:?}")));
         tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| late())
     }
 }

@@ -28,7 +28,7 @@ pub enum BodyError {
     #[error(transparent)]
     Decode(#[from] DecodeError),
     /// The connection failed before the end of the body.
-    #[error("the body broke off: {0}")]
+    #[error("failed to read the body: {0}")]
     Broken(String),
 }
 

@@ -158,7 +158,7 @@ impl Parts {
         let socket = self.resolve_and_dial(host, port, deadline).await?;
         if let Some(Err(error)) = self.liveness.map(|liveness| liveness.apply(&socket)) {
             // Some sandboxes lack these socket options. The connection works without them.
-            tracing::debug!(%error, "cannot enable TCP keepalive");
+            tracing::debug!(%error, "failed to enable TCP keepalive");
         }
         Ok(socket)
     }
@@ -173,7 +173,7 @@ impl Parts {
             return dial(&[own.dial], deadline).await.inspect(|stream| own.own.opened(stream));
         }
         if STAYS_HERE.load(Ordering::Relaxed) && !is_here(host) {
-            return Err(StepError::new(Step::Connect, format!("{host} is another machine")));
+            return Err(StepError::new(Step::Connect, format!("{host} is not a loopback address")));
         }
         let unknown = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
         if host.contains('%') {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_address_that_answers_is_taken() {
+    async fn connects_to_first_reachable_address() {
         let (parts, port, _listeners) = host([true, true], false).await;
         assert_eq!(taken(&parts, port).await, [true, false]);
         let (parts, port, _listeners) = host([false, true], false).await;
@@ -290,13 +290,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn with_round_robin_every_address_has_its_turn() {
+    async fn round_robin_uses_every_address() {
         let (parts, port, _listeners) = host([true, true], true).await;
         assert_eq!(taken(&parts, port).await, [true, true]);
     }
 
     #[tokio::test]
-    async fn names_that_do_not_answer_are_looked_up_again() {
+    async fn unreachable_host_is_resolved_again() {
         let (parts, port, _listeners) = host([false, false], false).await;
         let asked = Arc::new(AtomicUsize::new(0));
         let count = asked.clone();

@@ -131,7 +131,7 @@ enum Held {
     /// The HTTP/1.1 connection, and the pool entry to return it to.
     Connection(Box<Http1>, Place),
     /// A stream slot on an HTTP/2 connection.
-    Place(#[expect(dead_code, reason = "it counts until it is dropped")] Running),
+    Place(#[expect(dead_code, reason = "the slot is released on drop")] Running),
 }
 
 impl AnswerBody {
@@ -181,7 +181,7 @@ impl From<Bytes> for AnswerBody {
 
 impl fmt::Debug for AnswerBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("AnswerBody")
+        f.write_str("ResponseBody")
     }
 }
 
@@ -225,7 +225,7 @@ mod tests {
     use crate::client::stream::Open;
 
     #[tokio::test]
-    async fn a_connection_that_is_closed_before_the_request_is_seen_says_so_at_once() {
+    async fn closed_connection_fails_request_immediately() {
         // Simulate a received FIN: reads return EOF, and writes succeed.
         let half_closed = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut connection =

@@ -93,7 +93,7 @@ where
         let cause = match timeout_at(Instant::now() + share, connect(*address)).await {
             Ok(Ok(io)) => return Ok(io),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {share:?}"),
+            Err(_) => format!("no response within {share:?}"),
         };
         failures.push((*address, cause));
     }
@@ -139,13 +139,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_other_family_is_left_alone_while_the_first_is_quick() {
+    async fn fallback_family_is_not_tried_if_primary_is_fast() {
         let (winner, took, asked) = raced(&[(LAN6, 299, true), (LAN4, 0, true)]).await;
         assert_eq!((winner.unwrap(), took, asked.len()), (LAN6.parse().unwrap(), 299, 1));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn after_300_ms_both_race_and_either_may_win() {
+    async fn both_families_race_after_300_ms() {
         let (winner, took, asked) = raced(&[(LAN6, 10_000, true), (LAN4, 50, true)]).await;
         assert_eq!((winner.unwrap(), took), (LAN4.parse().unwrap(), 350));
         assert_eq!(asked, [(0, LAN6.to_owned()), (300, LAN4.to_owned())]);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_starts_the_other_family_at_once_and_a_later_one_waits_for_it() {
+    async fn failure_of_one_family_falls_back_to_the_other() {
         let (winner, took, _) = raced(&[(LAN4, 5, false), (LAN6, 7, true)]).await;
         assert_eq!((winner.unwrap(), took), (LAN6.parse().unwrap(), 12));
         let (winner, took, _) = raced(&[(LAN4, 310, false), (LAN6, 100, true)]).await;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn addresses_of_a_family_take_turns_with_a_share_of_the_time_each() {
+    async fn addresses_of_one_family_share_the_timeout() {
         let (winner, took, _) =
             raced(&[(LAN4, 60_000, true), ("10.0.0.2:80", 60_000, true), ("10.0.0.3:80", 1, true)]).await;
         assert_eq!((winner.unwrap(), took), ("10.0.0.3:80".parse().unwrap(), 20_001));
@@ -173,25 +173,29 @@ mod tests {
         assert_eq!(
             (winner.unwrap(), took),
             (LAN4.parse().unwrap(), 1900),
-            "a share is no less than two seconds"
+            "each attempt gets at least two seconds"
         );
         let (result, took, asked) =
             raced_within(Duration::from_secs(1), &[(LAN4, 9000, true), ("10.0.0.2:80", 0, true)]).await;
-        assert_eq!((result.is_err(), took, asked.len()), (true, 1000, 1), "and never more than there is");
+        assert_eq!(
+            (result.is_err(), took, asked.len()),
+            (true, 1000, 1),
+            "an attempt never exceeds the deadline"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn when_all_fail_the_error_names_them() {
+    async fn error_lists_failed_addresses() {
         let (result, ..) = raced(&[(LAN6, 60_000, true), (LAN4, 0, false)]).await;
         let text = named(&result.unwrap_err());
-        assert_eq!(text, "[fd00::1]:80: no answer within 30s; 10.0.0.1:80: connection refused");
+        assert_eq!(text, "[fd00::1]:80: no response within 30s; 10.0.0.1:80: connection refused");
         let many: Failures =
             (1..=5_u16).map(|port| (SocketAddr::from(([1, 1, 1, 1], port)), "x".to_owned())).collect();
         assert_eq!(named(&many), "1.1.1.1:1: x; 1.1.1.1:2: x; 1.1.1.1:3: x; and 2 other addresses");
     }
 
     #[tokio::test]
-    async fn a_real_connection_is_opened() {
+    async fn opens_real_connection() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let gone = {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -49,11 +49,10 @@ pub(crate) fn parse(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap
 pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap, String> {
     let mut map = HeaderMap::new();
     for (name, values) in headers {
-        let key: HeaderName = name.parse().map_err(|_| format!("{name:?} is not a header name"))?;
+        let key: HeaderName = name.parse().map_err(|_| format!("{name:?} is not a valid header name"))?;
         for value in values {
-            let value = sensitive(without_line_end(value).expose()).ok_or_else(|| {
-                format!("the value of header {name:?} holds characters that no header can hold")
-            })?;
+            let value = sensitive(without_line_end(value).expose())
+                .ok_or_else(|| format!("the value of header {name:?} contains invalid characters"))?;
             map.append(key.clone(), value);
         }
     }

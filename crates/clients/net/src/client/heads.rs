@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_lose_what_is_odd_and_nothing_else() {
+    fn normalizes_only_malformed_parts() {
         for (given, expected) in [
             ("HTTP/1.1 200 OK\r\nA: b\r\n\r\nbody", "HTTP/1.1 200 OK\r\nA: b\r\n\r\nbody"),
             ("HTTP/2.0  404\nA:b\n\nbody", "HTTP/1.1 404 \r\nA: b\r\n\r\nbody"),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_stays_as_it_is() {
+    fn invalid_heads_pass_through_unchanged() {
         let long = format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "b".repeat(200));
         for given in [
             "SSH-2.0-x\r\n",
@@ -283,7 +283,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_does_not_matter_where_an_answer_is_cut(answer in "HTTP/[12]\\.[01] (103|200)( a)?(\r?\n[AB]?( b)?:?){0,3}\r?\n\r?\n.{0,5}", at in 0_usize..40) {
+        fn output_is_independent_of_chunk_boundaries(answer in "HTTP/[12]\\.[01] (103|200)( a)?(\r?\n[AB]?( b)?:?){0,3}\r?\n\r?\n.{0,5}", at in 0_usize..40) {
             let answer = answer.as_bytes();
             let (head, tail) = answer.split_at(at.min(answer.len()));
             prop_assert_eq!(handed(&[answer]), handed(&[head, tail]));
@@ -291,7 +291,7 @@ mod tests {
         }
 
         #[test]
-        fn every_header_that_is_left_is_one(lines in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..8), 0..6)) {
+        fn remaining_headers_are_valid(lines in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..8), 0..6)) {
             let head = [&b"HTTP/1.1 200 OK\n"[..], &lines.join(&b"\n"[..]), b"\n\n"].concat();
             let text = rewritten(&head).unwrap().text;
             let text = text.strip_prefix(b"HTTP/1.1 200 OK\r\n").unwrap().strip_suffix(b"\r\n").unwrap();

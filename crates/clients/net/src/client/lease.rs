@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_value_is_kept_until_shortly_before_it_expires() {
+    async fn value_is_cached_until_renewal_margin() {
         let source = Source::new();
         assert_eq!(source.get().await, Ok(1));
         advance(HOUR - MINUTE - Duration::from_secs(1)).await;
@@ -130,25 +130,25 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn while_no_new_one_can_be_had_the_old_one_serves_as_long_as_it_holds() {
+    async fn failed_renewal_returns_old_value_until_expiry() {
         let source = Source::new();
         assert_eq!(source.get().await, Ok(1));
         source.fails.set(true);
         advance(HOUR - MINUTE).await;
         assert_eq!((source.get().await, source.get().await), (Ok(1), Ok(1)));
-        assert_eq!(source.fetched.get(), 2, "not tried again at once");
+        assert_eq!(source.fetched.get(), 2, "the fetch is not retried immediately");
         advance(PAUSE).await;
         assert_eq!((source.get().await, source.fetched.get()), (Ok(1), 3));
         advance(MINUTE).await;
         assert_eq!(source.get().await, Err("down".to_owned()));
         source.fails.set(false);
-        assert_eq!(source.get().await, Err("down".to_owned()), "for a moment it is not asked again");
+        assert_eq!(source.get().await, Err("down".to_owned()), "the error is cached during the backoff");
         advance(PAUSE).await;
         assert_eq!(source.get().await, Ok(5));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_value_that_no_longer_fits_is_fetched_anew() {
+    async fn unusable_value_is_fetched_again() {
         let leased = Leased::new();
         for (wanted, fetches) in [("a", true), ("a", false), ("b", true)] {
             let asked = Cell::new(false);

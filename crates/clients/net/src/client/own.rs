@@ -102,7 +102,7 @@ impl Default for OwnAnswers {
 
 impl fmt::Debug for OwnAnswers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OwnAnswers")
+        f.write_str("InternalHandler")
     }
 }
 

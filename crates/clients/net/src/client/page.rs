@@ -47,7 +47,7 @@ impl PageConfig {
             return Err("poll_timeout must be less than poll_frequency".to_owned());
         }
         Method::from_bytes(self.method.as_bytes())
-            .map_err(|_| format!("method {:?} is none", self.method))?;
+            .map_err(|_| format!("invalid HTTP method {:?}", self.method))?;
         self.headers().map(drop)
     }
 
@@ -55,7 +55,7 @@ impl PageConfig {
         let header = |(name, value): (&String, &String)| {
             let parsed = name.parse().ok().zip(value.parse().ok());
             // Omit the value from the message, because it may be a secret.
-            parsed.ok_or_else(|| format!("header {name:?} has a name or value that HTTP does not allow"))
+            parsed.ok_or_else(|| format!("header {name:?} has an invalid name or value"))
         };
         self.headers.iter().map(header).collect()
     }
@@ -93,7 +93,7 @@ impl Page {
     pub async fn fetch(&mut self) -> Result<Option<Bytes>, String> {
         let limit = self.config.poll_timeout;
         let fetched = tokio::time::timeout(limit, self.answer()).await;
-        fetched.unwrap_or_else(|_| Err(format!("{}: no answer within {limit:?}", self.config.url)))
+        fetched.unwrap_or_else(|_| Err(format!("{}: no response within {limit:?}", self.config.url)))
     }
 
     async fn answer(&mut self) -> Result<Option<Bytes>, String> {

@@ -93,7 +93,7 @@ impl Proxy {
             // Under CGI, a client's `Proxy` header becomes HTTP_PROXY (https://httpoxy.org).
             forbidden: environment
                 .get("REQUEST_METHOD")
-                .map(|_| "refusing to use HTTP_PROXY in a CGI environment (REQUEST_METHOD is set)"),
+                .map(|_| "cannot use HTTP_PROXY in a CGI environment (REQUEST_METHOD is set)"),
             connect_headers,
         })
     }
@@ -129,7 +129,7 @@ impl Route {
             "http" => (Kind::Http, 80),
             "https" => (Kind::Https, 443),
             "socks5" | "socks5h" => (Kind::Socks5, 1080),
-            other => return Err(format!("{other:?} is no scheme of a proxy")),
+            other => return Err(format!("unsupported proxy scheme {other:?}")),
         };
         let host =
             url.host_str().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fixed_proxy_takes_everything() {
+    fn fixed_proxy_applies_to_all_hosts() {
         let proxy = fixed("http://me:hunter2@proxy:3128", "").unwrap();
         assert_eq!(route(&proxy, "http://localhost/x"), Some((Kind::Http, "proxy:3128".to_owned())));
         let found = proxy.route(&"https://example.org".parse().unwrap()).unwrap().unwrap();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_has_its_port_and_its_way_to_log_in() {
+    fn each_scheme_has_default_port_and_authentication() {
         for (url, kind, host) in [
             ("http://proxy", Kind::Http, "proxy:80"),
             ("https://proxy", Kind::Https, "proxy:443"),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn no_proxy_spares_hosts_by_name_and_port() {
+    fn no_proxy_matches_host_and_port() {
         let proxy = fixed("http://proxy:3128", "example.org, 10.0.0.0/8, b.example:443").unwrap();
         for spared in [
             "http://a.example.org/x",
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_names_a_proxy_for_each_scheme() {
+    fn environment_selects_proxy_per_scheme() {
         let proxy = of_environment([
             ("HTTP_PROXY", "proxy:1"),
             ("https_proxy", "socks5://proxy:2"),
@@ -233,18 +233,18 @@ mod tests {
         assert_eq!(
             route(&both, "http://h"),
             Some((Kind::Http, "lower:1".to_owned())),
-            "an empty variable is none"
+            "an empty variable counts as unset"
         );
         assert_eq!(
             route(&both, "https://h"),
             Some((Kind::Http, "upper:2".to_owned())),
-            "upper case goes first"
+            "the uppercase variable takes precedence"
         );
         assert_eq!(route(&of_environment([]).unwrap(), "http://h"), None);
     }
 
     #[test]
-    fn addresses_without_a_scheme_are_taken_and_rubbish_is_refused_without_telling_it() {
+    fn scheme_is_optional_and_errors_do_not_leak_credentials() {
         let proxy =
             of_environment([("HTTP_PROXY", "10.0.0.1:3128"), ("HTTPS_PROXY", "me:p@10.0.0.1")]).unwrap();
         assert_eq!(route(&proxy, "http://h"), Some((Kind::Http, "10.0.0.1:3128".to_owned())));
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_cgi_environment_http_proxy_is_not_trusted() {
+    fn http_proxy_is_rejected_in_cgi_environment() {
         let proxy =
             of_environment([("HTTP_PROXY", "a:1"), ("HTTPS_PROXY", "b:1"), ("REQUEST_METHOD", "GET")])
                 .unwrap();

@@ -38,8 +38,7 @@ pub(crate) fn of<B>(
     else {
         return Ok(None);
     };
-    let broken =
-        |cause: &str| StepError::new(Step::Redirect, format!("the server redirects to a place that {cause}"));
+    let broken = |cause: &str| StepError::new(Step::Redirect, format!("the redirect location {cause}"));
     let location = text(location.as_bytes());
     let from = Url::parse(&uri.to_string()).map_err(|_| broken("cannot be resolved"))?;
     let mut to = from.join(&location).map_err(|_| broken("is not a URL"))?;
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_resolved_against_the_request() {
+    fn location_is_resolved_against_request_url() {
         for (location, uri) in [
             ("/z", "http://a:1/z"),
             ("z?p#f", "http://a:1/x/z?p"),
@@ -134,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn posts_become_gets_unless_the_status_forbids_it() {
+    fn post_becomes_get_except_for_307_and_308() {
         for (status, method, keeps) in [
             (301, Method::GET, false),
             (303, Method::GET, false),
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn other_schemes_are_refused_and_no_location_is_no_redirect() {
+    fn rejects_other_schemes_and_ignores_missing_location() {
         let uri: Uri = "http://a/".parse().unwrap();
         for location in ["file:///etc/passwd", "http://[", "mailto:x"] {
             let response = Response::builder().status(302).header("location", location).body(()).unwrap();
@@ -162,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_go_to_the_host_and_what_is_below_it() {
+    fn credentials_are_forwarded_only_to_host_and_subdomains() {
         for (original, next, expected) in [
             ("http://a.example:1/", "http://A.EXAMPLE:2/", true),
             ("http://a.example/", "https://a.example/", true),
@@ -184,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_secret_is_known_by_its_name_or_its_mark() {
+    fn removes_credential_and_sensitive_headers() {
         let mut marked: http::HeaderValue = "k".parse().unwrap();
         marked.set_sensitive(true);
         let mut headers = HeaderMap::new();

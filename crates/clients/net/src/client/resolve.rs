@@ -100,7 +100,7 @@ impl Resolver {
         // The semaphore is never closed, and the lookup would be correct without a permit.
         let _permit = self.lookups.acquire().await;
         match (self.lookup)(host.to_owned()).await {
-            Ok(addresses) if addresses.is_empty() => Err("it has no address".into()),
+            Ok(addresses) if addresses.is_empty() => Err("no addresses found".into()),
             Ok(addresses) => Ok(addresses.into()),
             Err(error) => Err(error.to_string().into()),
         }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_is_kept_for_a_few_seconds_and_a_failure_for_one() {
+    async fn caches_results_and_failures_for_their_ttl() {
         let (resolver, asked) = model();
         for (seconds, number) in [(0, 0), (4, 0), (2, 1)] {
             advance(Duration::from_secs(seconds)).await;
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_ask_once_and_one_that_gives_up_harms_nobody() {
+    async fn concurrent_lookups_are_shared_and_cancel_safe() {
         let (resolver, asked) = model();
         let answers = futures_util::future::join_all((0..50).map(|_| resolver.resolve("a.example"))).await;
         assert!(answers.iter().all(|answer| *answer == address(0)));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_name_that_did_not_answer_is_asked_for_again() {
+    async fn evicted_name_is_resolved_again() {
         let (resolver, _) = model();
         assert_eq!(resolver.resolve("a.example").await, address(0));
         resolver.forget("a.example");
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn addresses_need_no_look_up() {
+    async fn ip_addresses_need_no_lookup() {
         let (resolver, asked) = model();
         for address in ["::1", "10.9.9.9"] {
             assert_eq!(resolver.resolve(address).await.unwrap()[..], [address.parse::<IpAddr>().unwrap()]);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_memory_is_bounded_and_old_names_make_room() {
+    async fn full_cache_evicts_expired_entries() {
         let (resolver, asked) = model();
         let names: Vec<String> = (0..MAX_NAMES).map(|number| format!("{number}.example")).collect();
         futures_util::future::join_all(names.iter().map(|name| resolver.resolve(name))).await;
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_system_is_asked() {
+    async fn uses_system_resolver() {
         assert!(Resolver::shared().resolve("localhost").await.unwrap().iter().all(IpAddr::is_loopback));
         assert!(Resolver::shared().resolve("no-such-host.invalid").await.is_err());
     }

@@ -73,7 +73,7 @@ impl Dialer {
     /// The error names the host, the port and the step that failed.
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Wire, Error> {
         let dialled = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
-        let late = || Err(StepError::new(Step::Connect, "no connection in time"));
+        let late = || Err(StepError::new(Step::Connect, "connection timed out"));
         match dialled.unwrap_or_else(|_| late()) {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => Err(error.of(format!("{host}:{port}"))),
@@ -107,7 +107,7 @@ impl Dialer {
             config.alpn_protocols = offered.iter().map(|protocol| protocol.to_vec()).collect();
             self.0.handshake(wire, without_zone(host), Arc::new(config)).await
         };
-        let late = || Err(StepError::new(Step::Tls, "no handshake in time"));
+        let late = || Err(StepError::new(Step::Tls, "handshake timed out"));
         let stream = tokio::time::timeout_at(deadline, shaken).await.unwrap_or_else(|_| late());
         let stream = stream.map_err(|error| error.of(host))?;
         let session = &stream.get_ref().1;

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_come_out_whole_in_whatever_pieces_and_again_and_again() {
+    fn decodes_any_chunk_size_with_reused_state() {
         let mut state = Gunzip::new();
         for len in [0, 1, 500, 6_000] {
             let plain = text(len);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn members_may_follow_each_other() {
+    fn decodes_concatenated_members() {
         let body = [gzip(b"one "), gzip(b""), gzip(b"two")].concat();
         for step in [1, 7, 1000] {
             assert_eq!(gunzip(&mut Gunzip::new(), &body, step).as_deref(), Ok(&b"one two"[..]));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_a_header_is_skipped() {
+    fn skips_optional_header_fields() {
         let builder = GzBuilder::new().extra(vec![1, 2, 3]).filename("name").comment("comment");
         let mut encoder = builder.write(Vec::new(), Compression::fast());
         encoder.write_all(b"text").unwrap();
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_noticed() {
+    fn detects_corruption() {
         let whole = gzip(&text(100));
         let mut state = Gunzip::new();
         assert_eq!(gunzip(&mut state, b"plain text", 3), Err(DecodeError::Header(Encoding::Gzip)));
@@ -271,11 +271,11 @@ mod tests {
             gunzip(&mut state, &[&whole[..], b"garbage"].concat(), 1000),
             Err(DecodeError::Header(Encoding::Gzip))
         );
-        assert!(gunzip(&mut state, &whole, 1000).is_ok(), "and the state is good for the next body");
+        assert!(gunzip(&mut state, &whole, 1000).is_ok(), "the decoder is reusable after an error");
     }
 
     #[test]
-    fn the_sink_may_stop_it() {
+    fn sink_error_stops_decoding() {
         let result = Gunzip::new()
             .feed(&gzip(&text(100)), &mut [0; 100], |_| Err(DecodeError::Checksum(Encoding::Gzip)));
         assert_eq!(result, Err(DecodeError::Checksum(Encoding::Gzip)));

@@ -58,7 +58,7 @@ impl BodyEncoding {
 
 fn deflate(level: Option<i32>) -> io::Result<Compressor> {
     let level = CompressionLvl::new(level.unwrap_or(FAST));
-    level.map(Compressor::new).map_err(|_| io::Error::other("the level of compression must be 1 to 12"))
+    level.map(Compressor::new).map_err(|_| io::Error::other("the compression level must be between 1 and 12"))
 }
 
 #[cfg(test)]
@@ -66,8 +66,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_packed_is_unpacked() {
-        let body = b"what was said once is said again; what was said once is said again".repeat(9);
+    fn compression_round_trips() {
+        let body = b"repeated text compresses well; repeated text compresses well; again".repeat(9);
         let all =
             [Encoding::Identity, Encoding::Gzip, Encoding::Deflate, Encoding::Zstd].map(BodyEncoding::Http);
         for encoding in

@@ -33,7 +33,7 @@ pub enum BodyEncoding {
 #[derive(Debug, thiserror::Error)]
 pub enum UnpackError {
     /// The decompressed body exceeds the limit.
-    #[error("the request has more than {0} bytes when it is unpacked")]
+    #[error("the decompressed request is larger than {0} bytes")]
     TooLarge(usize),
     /// A body in a standard HTTP encoding is corrupt.
     #[error(transparent)]
@@ -139,7 +139,7 @@ mod tests {
     const OF_LZ4: &[u8] = include_bytes!("hello.lz4");
 
     #[test]
-    fn bodies_of_other_programs_are_unpacked_within_their_bound() {
+    fn decompresses_reference_bodies_within_limit() {
         let text = b"hello hello hello hello hello\n";
         let mut framed = snap::write::FrameEncoder::new(Vec::new());
         framed.write_all(text).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn all_frames_of_lz4_count() {
+    fn limit_applies_to_all_lz4_frames() {
         let empty = lz4_flex::frame::FrameEncoder::new(Vec::new()).finish().unwrap();
         let body = [OF_LZ4, &empty, OF_LZ4].concat();
         assert_eq!(
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_header_names_the_encoding() {
+    fn parses_content_encoding_header() {
         let of = |name: &'static str| {
             BodyEncoding::of(&[(header::CONTENT_ENCODING, name.parse().unwrap())].into_iter().collect())
         };

@@ -41,8 +41,7 @@ const MAX_HEAD: usize = 64 << 10;
 
 /// The response to connections above the limit. Clients that push data retry after it.
 const TOO_MANY: &[u8] =
-    b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain; charset=utf-8\r\nretry-after: 1\r\n\
-connection: close\r\ncontent-length: 34\r\n\r\ntoo many connections; come again.\n";
+    b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain; charset=utf-8\r\nretry-after: 1\r\nconnection: close\r\ncontent-length: 34\r\n\r\ntoo many connections; retry later\n";
 
 /// The settings that can change while the server runs.
 pub(super) struct Settings {
@@ -177,7 +176,7 @@ impl Connection {
         let Some(tls) = self.settings.tls.clone() else { return self.requests(stream).await };
         let (config, stale) = tls.current();
         if let Some(error) = stale {
-            tracing::warn!(%error, "the last good TLS material stays in force");
+            tracing::warn!(%error, "failed to reload TLS files; keeping the previous configuration");
         }
         let handshake = timeout(self.settings.timeouts.read, TlsAcceptor::from(config).accept(stream));
         let outcome = tokio::select! {

@@ -163,7 +163,7 @@ impl Acceptor {
 
     fn handle_error(&mut self, error: &io::Error) {
         if self.should_warn() {
-            tracing::warn!(address = self.address(), %error, "a connection could not be accepted");
+            tracing::warn!(address = self.address(), %error, "failed to accept a connection");
         }
         // Files and outgoing connections can use more than their reserve.
         if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) {

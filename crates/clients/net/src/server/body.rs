@@ -101,19 +101,19 @@ impl std::ops::Deref for ReadBody {
 #[non_exhaustive]
 pub enum ReadError {
     /// The body exceeds the size limit.
-    #[error("the request's body is larger than {limit} bytes")]
+    #[error("the request body is larger than {limit} bytes")]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
     /// Other requests have exhausted the memory budget.
-    #[error("too many large requests at a time; send it again later")]
+    #[error("too many concurrent large requests; retry later")]
     Busy,
     /// The body did not arrive before the deadline.
-    #[error("the request's body did not come in time")]
+    #[error("timed out reading the request body")]
     Late,
     /// The client aborted the request.
-    #[error("the request's body broke off: {0}")]
+    #[error("failed to read the request body: {0}")]
     Broken(String),
 }
 
@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_given_back() {
+    fn memory_is_released_on_drop() {
         let memory = Memory::new(4 * PIECE);
         let some = memory.take(3 * PIECE).unwrap();
         assert!(memory.take(PIECE + 1).is_none());

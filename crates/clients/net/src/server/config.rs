@@ -73,7 +73,8 @@ impl HttpServerConfig {
         ] {
             if timeout.is_zero() {
                 return Err(format!(
-                    "{name} must be greater than 0: without it, clients that stop half-way would hold their places for ever"
+                    "{name} must be greater than 0; otherwise stalled clients would hold their \
+                     connections indefinitely"
                 ));
             }
         }
@@ -161,11 +162,14 @@ impl ServerTlsConfig {
         versions(&self.min_version)?;
         match self.client_auth_type.unwrap_or(ClientAuth::None) {
             ClientAuth::None if has_ca || has_ca_file => {
-                Err("a client CA is configured though client_auth_type asks for no certificates; set it to \"RequireAndVerifyClientCert\""
+                Err("a client CA is configured, but client_auth_type does not request certificates; set \
+                     it to \"RequireAndVerifyClientCert\""
                     .to_owned())
             }
             ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify if !has_ca && !has_ca_file => {
-                Err("client_auth_type needs a client CA to check certificates against: set client_ca_pem or client_ca_file".to_owned())
+                Err("client_auth_type needs a client CA to verify certificates; set client_ca_pem or \
+                     client_ca_file"
+                    .to_owned())
             }
             _ => Ok(()),
         }
@@ -182,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_alloys() {
+    fn defaults_match_alloy() {
         let config = decode("").unwrap();
         assert_eq!(config.http.address(), "[::]:8080");
         assert_eq!(config.http.conn_limit, 0);
@@ -194,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_written_as_the_system_wants_them() {
+    fn formats_listen_address() {
         let address = |host: &str| {
             decode(&format!("http {{\nlisten_address = {host:?}\nlisten_port = 9\n}}"))
                 .unwrap()
@@ -208,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn material_that_cannot_serve_is_refused_with_the_remedy() {
+    fn rejects_invalid_tls_arguments_with_remedy() {
         let pair = "cert_file = \"c\"\nkey_file = \"k\"\n";
         for (tls, part) in [
             ("key_file = \"k\"".to_owned(), "cert_pem or cert_file"),
@@ -233,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_alloy_has_for_http2_grpc_and_tls_is_known() {
+    fn accepts_alloy_http2_grpc_and_tls_arguments() {
         let config = decode(
             "http {\nhttp2 {\nenabled = true\nmax_concurrent_streams = 7\n}\ntls {\ncert_file = \"c\"\nkey_file = \"k\"\n\
              cipher_suites = \"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256\"\nmin_version = \"VersionTLS12\"\n}\n}\n\
@@ -251,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_of_nothing_is_refused() {
+    fn rejects_zero_timeout() {
         assert!(
             decode("http {\nserver_read_timeout = \"0s\"\n}").unwrap_err().contains("server_read_timeout")
         );

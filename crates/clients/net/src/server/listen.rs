@@ -43,7 +43,7 @@ fn bound<S: From<OwnedFd>>(
     kind: SocketType,
     bind: impl Fn(&[SocketAddr]) -> io::Result<S>,
 ) -> io::Result<S> {
-    let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "it is not HOST:PORT");
+    let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT");
     let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
     let port = port.parse().map_err(|_| invalid())?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn all_addresses_are_those_of_both_families_however_they_are_written() {
+    fn unspecified_address_binds_both_families() {
         let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
         for address in [":0", "0.0.0.0:0", "[::]:0", ":::0"] {
             assert_eq!(reached(address), (true, has_ipv6), "{address}");
@@ -118,21 +118,21 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_taken_is_refused_whichever_family_has_it() {
+    fn port_in_use_by_either_family_is_rejected() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         assert_eq!(listen(&format!(":{port}")).unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn rejects_invalid_address() {
         for address in ["", "1234", "localhost", "localhost:http2", "127.0.0.1:65536"] {
             assert_eq!(listen(address).unwrap_err().kind(), io::ErrorKind::InvalidInput, "{address}");
         }
     }
 
     #[test]
-    fn addresses_of_ipv6_stay_what_they_are() {
+    fn canonical_converts_only_ipv4_mapped_addresses() {
         for (from, expected) in [
             ("[::ffff:10.0.0.1]:7", "10.0.0.1:7"),
             ("10.0.0.1:7", "10.0.0.1:7"),

@@ -69,7 +69,7 @@ impl ServerMetrics {
         let sizes = exponential_buckets(4.0, 4.0, 15)?;
         let broken = Opts::new(
             "collector_server_broken_connections_total",
-            "Connections that were not served to their end, by reason.",
+            "Total number of connections that were rejected or aborted, by reason.",
         );
         Ok(Self {
             connections: gauges(

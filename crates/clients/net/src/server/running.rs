@@ -22,7 +22,8 @@ pub enum ServeError {
     Config(#[from] ConfigError),
     /// The address cannot be bound.
     #[error(
-        "can't listen on {address}: {source}; end what listens there, or configure an address of this machine that is free"
+        "cannot listen on {address}: {source}; stop the process that uses this address, or configure a \
+         free local address"
     )]
     Listen {
         /// The configured address.

@@ -21,7 +21,7 @@ pub(super) fn versions(min_version: &str) -> Result<&'static [&'static Supported
         "" | "VersionTLS10" | "VersionTLS11" | "VersionTLS12" => Ok(rustls::ALL_VERSIONS),
         "VersionTLS13" => Ok(NEWEST),
         other => Err(format!(
-            "min_version: {other:?} is none of VersionTLS10, VersionTLS11, VersionTLS12, VersionTLS13"
+            "min_version: {other:?} must be one of VersionTLS10, VersionTLS11, VersionTLS12, VersionTLS13"
         )),
     }
 }
@@ -45,7 +45,7 @@ pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, 
     };
     provider.cipher_suites.retain(|suite| !is_old(suite) || is_named(suite));
     if !provider.cipher_suites.iter().any(is_old) {
-        let cause = format!("none of them is supported; choose among {}", offered.join(", "));
+        let cause = format!("none of the listed suites is supported; choose from {}", offered.join(", "));
         return Err(ConfigError::new("tls.cipher_suites", cause));
     }
     Ok(Arc::new(provider))
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn suites_are_chosen_by_gos_names() {
+    fn selects_suites_by_go_names() {
         assert_eq!(of_tls12("").unwrap().len(), 6);
         let chosen =
             of_tls12("TLS_RSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256").unwrap();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minimum_version_is_one_of_dskits_names() {
+    fn min_version_uses_dskit_names() {
         assert_eq!(
             ["", "VersionTLS10", "VersionTLS12", "VersionTLS13"].map(|name| versions(name).unwrap().len()),
             [2, 2, 2, 1]

@@ -111,9 +111,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
             }
             Poll::Pending if this.reading.as_mut().poll(cx).is_ready() => {
                 Poll::Ready(Err(timed_out(if this.incoming {
-                    "the request did not come in time"
+                    "timed out reading the request"
                 } else {
-                    "idle for too long"
+                    "idle timeout exceeded"
                 })))
             }
             Poll::Pending => Poll::Pending,
@@ -131,7 +131,7 @@ impl<S: AsyncWrite + Unpin> Timed<S> {
         let write = self.timeouts.write;
         let deadline = self.writing.get_or_insert_with(|| Box::pin(sleep(write)));
         match deadline.as_mut().poll(cx) {
-            Poll::Ready(()) => Poll::Ready(Err(timed_out("the answer was not taken in time"))),
+            Poll::Ready(()) => Poll::Ready(Err(timed_out("timed out writing the response"))),
             Poll::Pending => Poll::Pending,
         }
     }
@@ -197,13 +197,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_connects_and_says_nothing_is_cut_off() {
+    async fn silent_connection_times_out() {
         let (mut server, _client, _) = pair();
         assert_eq!(gives_up(&mut server).await, 30);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_head_that_trickles_in_does_not_move_the_deadline() {
+    async fn slow_request_head_does_not_extend_deadline() {
         let (mut server, mut client, _) = pair();
         let began = Instant::now();
         let trickle = async {
@@ -222,14 +222,14 @@ mod tests {
             }
         };
         tokio::select! {
-            () = trickle => panic!("it was not cut off"),
+            () = trickle => panic!("the connection did not time out"),
             error = reading => assert_eq!(error.kind(), io::ErrorKind::TimedOut),
         }
         assert_eq!(began.elapsed().as_secs(), 30);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn between_requests_the_idle_deadline_holds_and_counts_from_the_end_of_the_last() {
+    async fn idle_timeout_starts_when_last_request_ends() {
         let (mut server, mut client, activity) = pair();
         client.write_all(b"get").await.unwrap();
         read(&mut server).await.unwrap();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_was_answered_at_once_is_followed_by_idleness() {
+    async fn idle_timeout_applies_after_immediate_response() {
         let (mut server, mut client, activity) = pair();
         client.write_all(b"get").await.unwrap();
         read(&mut server).await.unwrap();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_next_request_has_the_read_deadline_again() {
+    async fn read_timeout_applies_to_next_request() {
         let (mut server, mut client, activity) = pair();
         drop(activity.begin());
         client.write_all(b"ge").await.unwrap();
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_nobody_takes_is_given_up() {
+    async fn unread_response_times_out() {
         let (mut server, mut client, _) = pair();
         server.write_all(b"four").await.unwrap();
         let began = Instant::now();

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_are_read_one_by_one_and_never_beyond_the_end() {
+    fn reads_elements_within_bounds() {
         let mut der = Der(&[0x02, 0x02, 0x00, 0x81, 0x30, 0x81, 0x01, 0x05]);
         assert_eq!(
             (der.next(INTEGER), der.next(SEQUENCE), der.any().is_none()),
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificates_key_is_found() {
+    fn finds_certificate_public_key() {
         let key = rcgen::KeyPair::generate().unwrap();
         let certificate =
             rcgen::CertificateParams::new(vec!["x".to_owned()]).unwrap().self_signed(&key).unwrap();

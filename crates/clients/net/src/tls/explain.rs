@@ -11,7 +11,7 @@ use super::verify::webpki_error;
 use crate::error::chain;
 
 /// The minimum requirements, which old servers may not meet.
-const NEEDED: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is needed";
+const NEEDED: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is required";
 
 /// Describes the cause of a failed handshake.
 pub(crate) fn explain(error: &io::Error) -> String {
@@ -24,19 +24,20 @@ pub(crate) fn explain(error: &io::Error) -> String {
         }
         Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             format!(
-                "the server takes none of the ciphers that are offered, or wants a client certificate; {NEEDED}"
+                "the server accepts none of the offered ciphers, or requires a client certificate; {NEEDED}"
             )
         }
         Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::InsufficientSecurity)
         | Error::PeerIncompatible(
             PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig,
-        ) => format!("{NEEDED}; or min_version is above what the server speaks"),
+        ) => format!("{NEEDED}; or min_version is higher than the server supports"),
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
-            "the server wants a client certificate: set cert_file and key_file".to_owned()
+            "the server requires a client certificate: set cert_file and key_file".to_owned()
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "the server does not speak TLS at this port: use http instead of https (`scheme` of a scrape), or `tls { insecure = true }` for gRPC"
+            "the server does not use TLS on this port: use http instead of https (`scheme` of a scrape), \
+             or `tls { insecure = true }` for gRPC"
                 .to_owned()
         }
         tls => return tls.to_string(),
@@ -47,23 +48,33 @@ pub(crate) fn explain(error: &io::Error) -> String {
 fn certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => format!(
-            "not valid for name {:?}, as it has no subject alternative names; a common name (CN) alone names no host",
+            "not valid for name {:?} because it has no subject alternative names; a common name (CN) is \
+             not sufficient",
             expected.to_str()
         ),
-        CertificateError::NotValidForNameContext { .. } => format!("{error}; tls_config.server_name sets which name is expected"),
+        CertificateError::NotValidForNameContext { .. } => {
+            format!("{error}; tls_config.server_name sets the expected name")
+        }
         CertificateError::ExpiredContext { not_after, .. } => format!("expired at {}", shown(*not_after)),
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("not valid before {}: is the clock right?", shown(*not_before))
+            format!("not valid before {}; check the system clock", shown(*not_before))
         }
-        CertificateError::UnknownIssuer => "UnknownIssuer: signed by none of the authorities that are trusted; tls_config.ca_file sets them".to_owned(),
+        CertificateError::UnknownIssuer => {
+            "UnknownIssuer: not signed by a trusted CA; set the CA in tls_config.ca_file".to_owned()
+        }
         CertificateError::UnsupportedSignatureAlgorithmContext { .. }
         | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "signed with an algorithm that is not supported; RSA from 1024 bits, ECDSA on P-256, P-384 and P-521, and Ed25519 are, with SHA-2".to_owned()
+            "unsupported signature algorithm; supported are RSA with at least 1024 bits, ECDSA on P-256, \
+             P-384 and P-521, and Ed25519, with SHA-2"
+                .to_owned()
         }
         error => match webpki_error(error) {
-            Some(webpki::Error::UnsupportedCertVersion) => "of X.509 version 1, which can't name hosts; version 3 is needed".to_owned(),
+            Some(webpki::Error::UnsupportedCertVersion) => {
+                "X.509 version 1 cannot contain host names; version 3 is required".to_owned()
+            }
             Some(webpki::Error::CaUsedAsEndEntity) => {
-                "that of an authority itself, and not among those that are trusted; tls_config.ca_file sets them".to_owned()
+                "the server presented an untrusted CA certificate as its own; add it to tls_config.ca_file"
+                    .to_owned()
             }
             _ => error.to_string(),
         },
@@ -83,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_comes_with_its_remedy_and_without_the_time_of_day() {
+    fn messages_include_remedy_and_omit_current_time() {
         let expected = ServerName::try_from("h.example").unwrap();
         let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         let named = |presented: &[&str]| CertificateError::NotValidForNameContext {
@@ -93,7 +104,7 @@ mod tests {
         for (error, part) in [
             (
                 Error::from(named(&[])),
-                "it has no subject alternative names; a common name (CN) alone names no host",
+                "it has no subject alternative names; a common name (CN) is not sufficient",
             ),
             (named(&["x.example"]).into(), "is only valid for x.example; tls_config.server_name sets"),
             (
@@ -106,7 +117,7 @@ mod tests {
             ),
             (
                 Error::AlertReceived(AlertDescription::HandshakeFailure),
-                "HandshakeFailure: the server takes none of the ciphers",
+                "HandshakeFailure: the server accepts none of the offered ciphers",
             ),
             (Error::AlertReceived(AlertDescription::ProtocolVersion), "TLS 1.3, or TLS 1.2 with ECDHE"),
         ] {

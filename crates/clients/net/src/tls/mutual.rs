@@ -233,18 +233,18 @@ fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: 
 
 fn refusal(error: &rustls::Error) -> String {
     if is_authority_shown(error) {
-        return "is the certificate of an authority; sign one for the node with it".to_owned();
+        return "is a CA certificate; use it to sign a certificate for the node".to_owned();
     }
     match error {
         rustls::Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => "is of another authority than those of the CA file, so that others would refuse it".to_owned(),
+        ) => "is not signed by a CA in the CA file, so peers would reject it".to_owned(),
         rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
             let at = jiff::Timestamp::from_second(not_after.as_secs().try_into().unwrap_or_default())
                 .unwrap_or_default();
-            format!("expired at {at}, so that others would refuse it")
+            format!("expired at {at}, so peers would reject it")
         }
-        rustls::Error::InvalidCertificate(problem) => format!("would be refused by others: {problem}"),
+        rustls::Error::InvalidCertificate(problem) => format!("would be rejected by peers: {problem}"),
         error => error.to_string(),
     }
 }

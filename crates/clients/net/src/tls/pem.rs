@@ -54,7 +54,7 @@ impl<'a> Pem<'a> {
     pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
         let found: Vec<_> =
             CertificateDer::pem_slice_iter(self.text.as_bytes()).filter_map(Result::ok).collect();
-        if found.is_empty() { Err(self.wrong("holds no PEM certificate")) } else { Ok(found) }
+        if found.is_empty() { Err(self.wrong("contains no PEM certificate")) } else { Ok(found) }
     }
 
     /// Returns the certificates as trusted roots.
@@ -67,7 +67,7 @@ impl<'a> Pem<'a> {
         match refused {
             Some(error) if roots.is_empty() => Err(self.wrong(error)),
             Some(error) => {
-                tracing::warn!(argument = self.argument, path = self.path, %error, "certificates that can't be read are passed over");
+                tracing::warn!(argument = self.argument, path = self.path, %error, "skipping invalid CA certificates");
                 Ok(roots)
             }
             None => Ok(roots),
@@ -84,16 +84,17 @@ impl<'a> Pem<'a> {
         let Some((_, key)) = sections.find(|(kind, _)| is_key(kind)) else {
             return Err(self.wrong(match self.text.contains("ENCRYPTED") {
                 true => {
-                    "holds an encrypted private key, which is not supported: write it without a password (`openssl pkey -in OLD -out NEW`)"
+                    "contains an encrypted private key, which is not supported; remove the password with \
+                     `openssl pkey -in OLD -out NEW`"
                 }
-                false => "holds no PEM private key",
+                false => "contains no PEM private key",
             }));
         };
         match key_format(&key) {
             Some(KeyFormat::Pkcs8) => Ok(PrivateKeyDer::Pkcs8(key.into())),
             Some(KeyFormat::Pkcs1) => Ok(PrivateKeyDer::Pkcs1(key.into())),
             Some(KeyFormat::Sec1) => Ok(PrivateKeyDer::Sec1(key.into())),
-            None => Err(self.wrong("holds a private key that can't be read")),
+            None => Err(self.wrong("contains a malformed private key")),
         }
     }
 
@@ -103,11 +104,14 @@ impl<'a> Pem<'a> {
         let chain = self.certificates()?;
         // Replace the library's error, which is not actionable.
         let signing = provider().key_provider.load_private_key(key.key()?).map_err(|_| {
-            key.wrong("holds a private key that can't be used: RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, and Ed25519 can")
+            key.wrong(
+                "contains an unsupported private key; use RSA with 2048 to 4096 bits, ECDSA on P-256 or \
+                 P-384, or Ed25519",
+            )
         })?;
         let of_key = signing.public_key();
         if of_key.is_some_and(|of_key| chain.first().and_then(|own| public_key(own)) != Some(&*of_key)) {
-            return Err(self.wrong("the first certificate is not that of the private key"));
+            return Err(self.wrong("the first certificate does not match the private key"));
         }
         Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing))))
     }
@@ -128,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn how_a_file_was_saved_does_not_matter() {
+    fn parsing_is_independent_of_encoding_and_line_endings() {
         let signed = Authority::new().sign("x");
         let (certificates, key) =
             (pem(&signed.cert).certificates().unwrap(), pem(&signed.key).key().unwrap());
@@ -154,12 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn one_bad_certificate_leaves_the_others() {
+    fn skips_invalid_certificates() {
         let good = Authority::new().pem;
         let bad = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
         let broken = "-----BEGIN CERTIFICATE-----\n%%\n-----END CERTIFICATE-----\n";
         assert_eq!(pem(&format!("{bad}{broken}{good}")).authorities().unwrap().len(), 1);
         assert!(pem(bad).authorities().is_err());
-        assert!(pem(broken).authorities().unwrap_err().cause.contains("holds no PEM certificate"));
+        assert!(pem(broken).authorities().unwrap_err().cause.contains("contains no PEM certificate"));
     }
 }

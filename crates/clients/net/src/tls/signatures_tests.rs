@@ -121,7 +121,7 @@ fn holds_alone(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], signa
         let mut changed = signature.to_vec();
         changed[at] ^= 1;
         assert!(algorithm.verify_signature(key, b"message", &changed).is_err(), "byte {at}");
-        assert!(algorithm.verify_signature(key, b"message", &signature[..at]).is_err(), "cut off at {at}");
+        assert!(algorithm.verify_signature(key, b"message", &signature[..at]).is_err(), "truncated at {at}");
     }
     for key in [&key[..key.len() - 1], &key[1..], &[4], &[]] {
         assert!(algorithm.verify_signature(key, b"message", signature).is_err());
@@ -129,7 +129,7 @@ fn holds_alone(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], signa
 }
 
 #[test]
-fn p521_signatures_hold_for_their_message_key_and_hash_only() {
+fn p521_signature_is_bound_to_message_key_and_hash() {
     let key = bytes_of(P521_KEY);
     for (hash, signature) in &OF_P521 {
         let signature = bytes_of(signature);
@@ -141,7 +141,7 @@ fn p521_signatures_hold_for_their_message_key_and_hash_only() {
 }
 
 #[test]
-fn signatures_of_short_rsa_keys_hold_for_their_message_hash_and_padding_only() {
+fn short_rsa_signature_is_bound_to_message_hash_and_padding() {
     let usual = RSA_PKCS1_2048_8192_SHA256;
     for (key, hash, padding, signature) in &OF_RSA {
         let (key, signature) = (bytes_of(key), bytes_of(signature));
@@ -161,7 +161,7 @@ fn signatures_of_short_rsa_keys_hold_for_their_message_hash_and_padding_only() {
 }
 
 #[test]
-fn keys_below_1024_bits_are_refused() {
+fn rejects_keys_below_1024_bits() {
     let mut key = bytes_of(KEY_1024);
     key[7] = 0;
     let algorithm = Rsa { usual: RSA_PKCS1_2048_8192_SHA256, hash: Hash::Sha256, padding: Padding::Pkcs1 };

@@ -22,7 +22,7 @@ async fn read(answer: &[u8]) -> Result<String, String> {
 }
 
 #[tokio::test]
-async fn what_gos_client_reads_is_read() {
+async fn accepts_responses_that_go_accepts() {
     let body = "Content-Length: 4\r\n\r\nm 1\n";
     let chunked = "Transfer-Encoding: chunked\r\n\r\n";
     for answer in [
@@ -64,7 +64,7 @@ async fn what_gos_client_reads_is_read() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_an_answer_or_is_cut_off_is_an_error() {
+async fn invalid_or_truncated_response_is_an_error() {
     for answer in [
         "http/1.0 200 OK\r\n\r\n",
         "SSH-2.0-OpenSSH_9.9\r\n",
@@ -80,7 +80,7 @@ async fn what_cannot_be_an_answer_or_is_cut_off_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_answer_that_comes_before_the_request_was_read_is_heard() {
+async fn receives_response_sent_before_request_is_read() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let server = async {

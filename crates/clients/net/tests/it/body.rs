@@ -58,7 +58,7 @@ fn text() -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn every_encoding_is_decoded_however_it_is_cut() {
+async fn decodes_every_encoding_with_any_chunk_size() {
     let text = text();
     for (encoding, body) in [
         ("", text.clone()),
@@ -71,7 +71,7 @@ async fn every_encoding_is_decoded_however_it_is_cut() {
     ] {
         for piece in [1, 7, 4096, 1 << 20] {
             let read = read_body(response(encoding, &body, piece), text.len()).await.unwrap();
-            assert!(read == text, "{encoding} in pieces of {piece}");
+            assert!(read == text, "{encoding} in chunks of {piece}");
         }
     }
     let two = [gzip(b"one "), gzip(b"two")].concat();
@@ -84,7 +84,7 @@ async fn every_encoding_is_decoded_however_it_is_cut() {
 }
 
 #[tokio::test]
-async fn one_byte_more_than_the_limit_is_refused() {
+async fn rejects_body_one_byte_over_limit() {
     let text = text();
     let limit = text.len() - 1;
     let bodies = [
@@ -108,12 +108,12 @@ async fn one_byte_more_than_the_limit_is_refused() {
     assert_eq!(
         read_body(declared, 998).await,
         Err(BodyError::TooLarge { limit: 998 }),
-        "before anything is read"
+        "rejected by Content-Length before reading"
     );
 }
 
 #[tokio::test]
-async fn a_bomb_ends_at_the_limit() {
+async fn decompression_bomb_stops_at_limit() {
     let bomb = gzip(&vec![0; 2 << 20]);
     assert!(bomb.len() < 100_000);
     let limit = 64 << 10;
@@ -133,18 +133,15 @@ async fn a_bomb_ends_at_the_limit() {
 }
 
 #[tokio::test]
-async fn a_window_beyond_8_mib_is_refused_before_it_is_allocated() {
+async fn rejects_zstd_window_above_8_mib() {
     let read = async |window_log| read_body(response("zstd", &zstd(b"short", window_log), 100), 100).await;
     assert_eq!(&read(23).await.unwrap()[..], b"short");
     assert_eq!(read(24).await, Err(DecodeError::Memory(Encoding::Zstd).into()));
-    assert_eq!(
-        read(27).await.unwrap_err().to_string(),
-        "zstd: decoding it would take more memory than it may"
-    );
+    assert_eq!(read(27).await.unwrap_err().to_string(), "zstd: decoding would exceed the memory limit");
 }
 
 #[tokio::test]
-async fn corrupt_and_cut_off_bodies_are_errors() {
+async fn corrupt_and_truncated_bodies_are_errors() {
     use DecodeError::{Checksum, Data, Header, Truncated};
     use Encoding::{Deflate, Gzip, Zstd};
     let text = text();
@@ -158,7 +155,7 @@ async fn corrupt_and_cut_off_bodies_are_errors() {
             assert_eq!(
                 read(encoding, &whole[..whole.len() - cut]).await,
                 Err(Truncated(encoding).into()),
-                "{encoding} less {cut}"
+                "{encoding} truncated by {cut}"
             );
         }
     }
@@ -170,7 +167,7 @@ async fn corrupt_and_cut_off_bodies_are_errors() {
         assert_eq!(read(encoding, body).await, Err(error.into()));
     }
     for encoding in [Gzip, Zstd] {
-        assert_eq!(read(encoding, b"").await.unwrap(), "", "an empty body was not encoded");
+        assert_eq!(read(encoding, b"").await.unwrap(), "", "an empty body is accepted with any encoding");
     }
     for (encoding, mut wrong_sum, from_end) in [(Gzip, gzip(&text), 6), (Zstd, zstd(&text, 20), 2)] {
         let at = wrong_sum.len() - from_end;
@@ -180,7 +177,7 @@ async fn corrupt_and_cut_off_bodies_are_errors() {
 }
 
 #[tokio::test]
-async fn a_decoder_is_good_for_one_body_after_the_other() {
+async fn decoder_is_reusable() {
     let text = text();
     for (encoding, body) in
         [(Encoding::Gzip, gzip(&text)), (Encoding::Deflate, zlib(&text)), (Encoding::Zstd, zstd(&text, 20))]
@@ -204,7 +201,7 @@ async fn a_decoder_is_good_for_one_body_after_the_other() {
 }
 
 #[tokio::test]
-async fn who_takes_the_pieces_may_stop_it() {
+async fn sink_error_stops_decoding() {
     #[derive(Debug, PartialEq)]
     struct Stop;
     impl From<DecodeError> for Stop {
@@ -228,7 +225,7 @@ async fn who_takes_the_pieces_may_stop_it() {
 }
 
 #[tokio::test]
-async fn what_names_no_encoding_changes_nothing() {
+async fn unregistered_encoding_means_identity() {
     for name in ["utf-8", "UTF-8", "none", "identity", "identity, utf-8", ""] {
         assert_eq!(read_body(response(name, b"plain", 2), 10).await.unwrap(), "plain", "{name}");
     }
@@ -236,7 +233,7 @@ async fn what_names_no_encoding_changes_nothing() {
 }
 
 #[tokio::test]
-async fn unknown_encodings_are_named() {
+async fn error_names_unsupported_encoding() {
     let error = read_body(response("br", b"x", 1), 10).await.unwrap_err();
     assert_eq!(error.to_string(), "unsupported content encoding \"br\"");
     let twice = Response::builder().header("content-encoding", "gzip").header("content-encoding", "zstd");

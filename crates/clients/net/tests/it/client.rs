@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
 #[tokio::test]
-async fn credentials_of_every_kind_reach_the_server() {
+async fn sends_every_kind_of_credential() {
     let server = Server::plain(|_| ok("fine")).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("secret");
@@ -38,7 +38,7 @@ async fn credentials_of_every_kind_reach_the_server() {
 }
 
 #[tokio::test]
-async fn a_rotated_secret_is_used_at_once_and_a_missing_one_is_named() {
+async fn secret_file_is_reread_and_reported_if_missing() {
     let server = Server::plain(|_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
@@ -54,7 +54,7 @@ async fn a_rotated_secret_is_used_at_once_and_a_missing_one_is_named() {
 }
 
 #[tokio::test]
-async fn an_empty_token_is_no_header() {
+async fn empty_bearer_token_sends_no_header() {
     let server = Server::plain(|_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
@@ -71,7 +71,7 @@ async fn an_empty_token_is_no_header() {
 }
 
 #[tokio::test]
-async fn a_request_and_its_url_may_bring_their_own_credentials() {
+async fn request_and_url_credentials_override_configured_ones() {
     let server = Server::plain(|_| ok("")).await;
     let client = client("bearer_token = \"configured\"");
     let mut own = get(&server.url("/"));
@@ -98,7 +98,7 @@ async fn configured_headers_are_added_to_each_request() {
 }
 
 #[tokio::test]
-async fn on_the_same_host_redirects_keep_credentials_whatever_the_port() {
+async fn same_host_redirect_keeps_credentials_on_any_port() {
     let other = Server::plain(|_| ok("there")).await;
     let target = other.url("/c");
     let server =
@@ -117,7 +117,7 @@ async fn on_the_same_host_redirects_keep_credentials_whatever_the_port() {
 }
 
 #[tokio::test]
-async fn on_another_host_redirects_lose_credentials_for_good() {
+async fn cross_host_redirect_drops_credentials_permanently() {
     let back = Arc::new(Mutex::new(String::new()));
     let to = back.clone();
     let other = Server::plain(move |_| redirect(&to.lock())).await;
@@ -146,7 +146,7 @@ async fn on_another_host_redirects_lose_credentials_for_good() {
 }
 
 #[tokio::test]
-async fn a_place_may_bring_credentials_of_its_own() {
+async fn redirect_location_can_contain_credentials() {
     let other = Server::plain(|_| ok("")).await;
     let target = format!("http://me:p@localhost:{}/", other.address.port());
     let server = Server::plain(move |_| redirect(&target)).await;
@@ -155,16 +155,13 @@ async fn a_place_may_bring_credentials_of_its_own() {
 }
 
 #[tokio::test]
-async fn redirects_are_not_followed_if_so_configured_and_never_for_ever() {
+async fn redirects_can_be_disabled_and_are_limited() {
     let server = Server::plain(|_| redirect("/again")).await;
     assert_eq!(fetch(&client("follow_redirects = false"), &server.url("/")).await.unwrap().0, 302);
     assert_eq!(server.count(), 1);
     let error = fetch(&client(""), &server.url("/")).await.unwrap_err();
-    assert_eq!(
-        (error.step, &*error.cause),
-        (Step::Redirect, "stopped after 10 redirects, which lead in a circle")
-    );
-    assert_eq!(server.count(), 11, "ten requests, as Go makes");
+    assert_eq!((error.step, &*error.cause), (Step::Redirect, "stopped after 10 redirects (redirect loop)"));
+    assert_eq!(server.count(), 11, "ten requests, as in Go");
     let endless = Server::plain(|asked| redirect(&format!("{}x", asked.uri.path()))).await;
     let error = fetch(&client(""), &endless.url("/?token=hunter2")).await.unwrap_err();
     assert_eq!(&*error.cause, "stopped after 10 redirects");
@@ -172,7 +169,7 @@ async fn redirects_are_not_followed_if_so_configured_and_never_for_ever() {
 }
 
 #[tokio::test]
-async fn redirects_use_the_open_connection() {
+async fn redirects_reuse_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -191,11 +188,11 @@ async fn redirects_use_the_open_connection() {
             socket.write_all(body.as_bytes()).await.unwrap();
         }
     });
-    assert_eq!(fetch(&client(""), &url).await.unwrap().1, "there", "nobody would take a second connection");
+    assert_eq!(fetch(&client(""), &url).await.unwrap().1, "there", "the server accepts only one connection");
 }
 
 #[tokio::test]
-async fn a_redirected_post_becomes_a_get_without_body_unless_the_status_forbids_it() {
+async fn redirected_post_becomes_get_except_for_307() {
     for (code, method, body, content_type) in
         [(302, "GET", "", None), (307, "POST", "payload", Some("text/plain"))]
     {
@@ -236,7 +233,7 @@ async fn connections(client: &Client, server: &Server, requests: usize) -> usize
 }
 
 #[tokio::test]
-async fn connections_are_not_kept_if_so_decided_and_the_server_is_told() {
+async fn disabled_keep_alive_sends_connection_close() {
     let server = Server::plain(|_| ok("x")).await;
     let client = client_with("", ClientOptions { keep_alive: false, ..ClientOptions::default() });
     assert_eq!(connections(&client, &server, 3).await, 3);
@@ -244,7 +241,7 @@ async fn connections_are_not_kept_if_so_decided_and_the_server_is_told() {
 }
 
 #[tokio::test]
-async fn beyond_the_bound_on_open_connections_none_is_kept() {
+async fn connections_above_pool_limit_are_closed() {
     let server = Server::plain(|_| ok("x")).await;
     let bounded = |max_kept| client_with("", ClientOptions { max_kept, ..ClientOptions::default() });
     assert_eq!(connections(&bounded(0), &server, 3).await, 3);
@@ -252,7 +249,7 @@ async fn beyond_the_bound_on_open_connections_none_is_kept() {
 }
 
 #[tokio::test]
-async fn an_idle_connection_is_closed_after_five_minutes() {
+async fn idle_connection_closes_after_five_minutes() {
     let server = Server::plain(|_| ok("x")).await;
     let client = client("");
     assert_eq!(connections(&client, &server, 1).await, 1);
@@ -289,7 +286,7 @@ async fn answer_once(mut socket: TcpStream) {
 }
 
 #[tokio::test]
-async fn a_request_that_only_reads_survives_that_its_idle_connection_is_closed() {
+async fn read_only_request_is_retried_on_stale_connection() {
     let (url, count) = forgetful().await;
     let client = client("");
     for number in 1..=3 {
@@ -298,11 +295,11 @@ async fn a_request_that_only_reads_survives_that_its_idle_connection_is_closed()
     }
     let post = http::Request::post(&url).body("payload".into()).unwrap();
     let error = client.send(post).await.unwrap_err();
-    assert_eq!(error.step, Step::Exchange, "whoever writes decides himself whether to write twice: {error}");
+    assert_eq!(error.step, Step::Exchange, "a POST must not be retried automatically: {error}");
 }
 
 #[tokio::test]
-async fn a_connection_that_was_closed_or_written_to_while_idle_is_not_used() {
+async fn idle_connection_with_eof_or_data_is_not_reused() {
     for after in ["", "HTTP/1.1 408 Request Timeout\r\n\r\n"] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -343,7 +340,7 @@ async fn a_connection_that_was_closed_or_written_to_while_idle_is_not_used() {
 }
 
 #[tokio::test]
-async fn an_answer_may_be_read_after_its_client_is_gone() {
+async fn response_body_outlives_client() {
     let server = Server::plain(|_| ok("still here")).await;
     let client = client("");
     let answer = client.send(get(&server.url("/"))).await.unwrap();
@@ -352,7 +349,7 @@ async fn an_answer_may_be_read_after_its_client_is_gone() {
 }
 
 #[tokio::test]
-async fn any_status_is_an_answer() {
+async fn error_status_is_returned_as_response() {
     let server = Server::plain(|_| status(503)).await;
     assert_eq!(fetch(&client(""), &server.url("/")).await.unwrap().0, 503);
 }
@@ -376,7 +373,7 @@ async fn errors_name_the_step_and_hide_secrets() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_meets_the_timeout() {
+async fn unresponsive_server_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let options = ClientOptions { timeout: Some(Duration::from_millis(30)), ..ClientOptions::default() };
@@ -385,7 +382,7 @@ async fn a_server_that_never_answers_meets_the_timeout() {
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_up_is_an_error_of_the_exchange() {
+async fn server_disconnect_is_exchange_error() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -399,7 +396,7 @@ async fn a_server_that_hangs_up_is_an_error_of_the_exchange() {
 }
 
 #[tokio::test]
-async fn an_oversized_head_is_refused() {
+async fn rejects_oversized_response_head() {
     let server =
         Server::plain(|_| http::Response::builder().header("x", "y".repeat(60_000)).body("".into()).unwrap())
             .await;
@@ -409,7 +406,7 @@ async fn an_oversized_head_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bodies_of_several_pieces_leave_their_connection_free() {
+async fn connection_is_reused_after_multi_chunk_body() {
     let body = "x".repeat(13_000);
     let server = Server::plain(move |_| ok(&body)).await;
     let client = client("");
@@ -417,7 +414,7 @@ async fn bodies_of_several_pieces_leave_their_connection_free() {
 }
 
 #[tokio::test]
-async fn an_ipv6_address_may_have_a_zone() {
+async fn supports_ipv6_zone() {
     let Ok(listener) = TcpListener::bind("[::1]:0").await else { return }; // a machine without IPv6
     let port = listener.local_addr().unwrap().port();
     for zone in ["%251", "%1"] {

@@ -37,7 +37,7 @@ const EVERYTHING: &str = r#"
 "#;
 
 #[test]
-fn an_empty_body_means_the_defaults() {
+fn empty_block_uses_defaults() {
     let config = decode("").unwrap();
     assert_eq!(config, HttpClientConfig::default());
     assert!(config.follow_redirects && config.enable_http2.is_none());
@@ -45,7 +45,7 @@ fn an_empty_body_means_the_defaults() {
 }
 
 #[test]
-fn every_argument_is_understood_and_no_secret_is_shown() {
+fn decodes_all_arguments_and_redacts_secrets() {
     let config = decode(EVERYTHING).unwrap();
     assert_eq!(config.tls_config.min_version, Some(TlsVersion::Tls12));
     assert_eq!(config.oauth2.as_ref().unwrap().proxy.proxy_url.to_string(), "http://other:3128");
@@ -55,7 +55,7 @@ fn every_argument_is_understood_and_no_secret_is_shown() {
 }
 
 #[test]
-fn arguments_that_exclude_each_other_are_refused_in_alloys_words() {
+fn rejects_conflicting_arguments_with_alloy_messages() {
     let one_auth = "at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured";
     for (source, message) in [
         ("bearer_token = \"a\"\nbearer_token_file = \"/b\"", one_auth),
@@ -100,10 +100,10 @@ fn arguments_that_exclude_each_other_are_refused_in_alloys_words() {
             "http_headers = { \"Authorization\" = [\"hunter2\"] }",
             "setting header \"Authorization\" is not allowed",
         ),
-        ("http_headers = { \"A B\" = [\"hunter2\"] }", "\"A B\" is not a header name"),
+        ("http_headers = { \"A B\" = [\"hunter2\"] }", "\"A B\" is not a valid header name"),
         (
             "http_headers = { \"A\" = [\"hunter2\\nx\"] }",
-            "the value of header \"A\" holds characters that no header can hold",
+            "the value of header \"A\" contains invalid characters",
         ),
         ("tls_config {\n min_version = \"TLS9\"\n}", "TLS9"),
         (
@@ -117,12 +117,12 @@ fn arguments_that_exclude_each_other_are_refused_in_alloys_words() {
 }
 
 #[test]
-fn an_empty_proxy_url_is_none() {
+fn empty_proxy_url_means_no_proxy() {
     assert_eq!(decode("proxy_url = \"\"").unwrap(), HttpClientConfig::default());
 }
 
 #[test]
-fn proxies_of_every_kind_are_taken() {
+fn accepts_every_proxy_scheme() {
     for scheme in ["http", "https", "socks5", "socks5h"] {
         let config = decode(&format!("proxy_url = \"{scheme}://me:hunter2@proxy:3128\"")).unwrap();
         assert!(Client::new(&config, ClientOptions::default()).is_ok());
@@ -140,7 +140,7 @@ fn cloud(source: &str) -> Result<CloudAuthConfig, String> {
 const ID: &str = "12345678-90ab-cdef-1234-567890ABCDEF";
 
 #[test]
-fn clouds_have_alloys_defaults() {
+fn cloud_auth_defaults_match_alloy() {
     let config = cloud("sigv4 {\n}").unwrap();
     assert_eq!(config.sigv4.as_ref().unwrap().service_name, "aps");
     let config = cloud(&format!(
@@ -157,7 +157,7 @@ fn clouds_have_alloys_defaults() {
 }
 
 #[test]
-fn secrets_of_clouds_are_not_shown() {
+fn cloud_auth_secrets_are_redacted() {
     let oauth =
         format!("oauth {{\n client_id = \"{ID}\"\n client_secret = \"hunter2\"\n tenant_id = \"t\"\n}}");
     let config = cloud(&format!(
@@ -169,7 +169,7 @@ fn secrets_of_clouds_are_not_shown() {
 }
 
 #[test]
-fn there_is_at_most_one_way_to_authenticate() {
+fn allows_at_most_one_authentication_method() {
     let message = "at most one of sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file must be configured";
     for (clouds, http, is_good) in [
         ("", "basic_auth {\n}", true),
@@ -186,7 +186,7 @@ fn there_is_at_most_one_way_to_authenticate() {
 }
 
 #[test]
-fn what_clouds_cannot_take_is_refused_in_alloys_words() {
+fn rejects_invalid_cloud_auth_with_alloy_messages() {
     let identity = |id: &str| format!("managed_identity {{\n client_id = \"{id}\"\n}}");
     let oauth = |secret: &str, tenant: &str| {
         format!(

@@ -25,7 +25,7 @@ fn trusting(ca: &Authority) -> Client {
 }
 
 #[tokio::test]
-async fn more_requests_than_a_connection_takes_get_further_ones() {
+async fn requests_above_stream_limit_open_more_connections() {
     const ALLOWED: u32 = 2;
     const AT_ONCE: usize = 9;
     let ca = Authority::new();
@@ -71,7 +71,7 @@ async fn more_requests_than_a_connection_takes_get_further_ones() {
         assert_eq!(tokio::time::timeout(PATIENCE, all).await.unwrap().len(), AT_ONCE);
         fetch("quick").await;
     }
-    assert!(connections.load(Ordering::SeqCst) <= 1 + AT_ONCE, "the second time they are all open");
+    assert!(connections.load(Ordering::SeqCst) <= 1 + AT_ONCE, "the second round reuses the connections");
 }
 
 const HEADERS: u8 = 1;
@@ -155,7 +155,7 @@ async fn second_post(answers: &'static [&'static [Frames]]) -> Result<u16, Error
 }
 
 #[tokio::test]
-async fn what_a_server_did_not_process_is_sent_again() {
+async fn unprocessed_request_is_retried() {
     assert_eq!(second_post(&[&[ok, |stream| reset(stream, REFUSED_STREAM), ok]]).await.unwrap(), 200);
     assert_eq!(second_post(&[&[ok, |stream| go_away(stream - 2, NO_ERROR)], &[ok]]).await.unwrap(), 200);
     assert_eq!(
@@ -165,7 +165,7 @@ async fn what_a_server_did_not_process_is_sent_again() {
 }
 
 #[tokio::test]
-async fn what_a_server_may_have_processed_is_not_sent_again() {
+async fn possibly_processed_request_is_not_retried() {
     assert_eq!(
         second_post(&[&[ok, |stream| reset(stream, INTERNAL_ERROR)], &[ok]]).await.unwrap_err().step,
         Step::Exchange
@@ -177,7 +177,7 @@ async fn what_a_server_may_have_processed_is_not_sent_again() {
 }
 
 #[tokio::test]
-async fn a_request_fails_when_the_connection_does_not_respond_to_pings() {
+async fn request_fails_when_pings_time_out() {
     // The kernel completes the TCP handshake, and nothing reads from the connection.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let short = Duration::from_millis(50);

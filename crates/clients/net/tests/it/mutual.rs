@@ -55,7 +55,7 @@ async fn reaches(from: &MutualTls, to: &MutualTls) -> Result<bool, String> {
 }
 
 #[tokio::test]
-async fn each_side_checks_the_other() {
+async fn peers_verify_each_other() {
     let ca = Authority::new();
     let ((_a, one), (_b, other)) =
         (papers(&ca.pem, &ca.sign("node.example")), papers(&ca.pem, &ca.sign("node.example")));
@@ -63,18 +63,18 @@ async fn each_side_checks_the_other() {
     let other = other.unwrap();
     assert_eq!(reaches(&one, &other).await, Ok(true));
     assert_eq!(reaches(&other, &one).await, Ok(true));
-    assert_eq!(reaches(&one, &other).await, Ok(true), "and again, as nothing is resumed");
+    assert_eq!(reaches(&one, &other).await, Ok(true), "a repeated handshake is verified without resumption");
     let stranger = Authority::new();
     let (_c, stranger) = papers(&stranger.pem, &stranger.sign("node.example"));
     assert!(reaches(&one, &stranger.unwrap()).await.unwrap_err().starts_with("dialling"));
 }
 
 #[test]
-fn what_others_would_refuse_is_refused_at_once_with_file_and_reason() {
+fn rejects_certificate_that_peers_would_reject() {
     let (ca, stranger) = (Authority::new(), Authority::new());
     for (trusted, own, part) in [
-        (&ca.pem, stranger.sign("node.example"), "another authority"),
-        (&ca.pem, Signed { cert: ca.pem.clone(), key: ca.sign("x").key }, "certificate of an authority"),
+        (&ca.pem, stranger.sign("node.example"), "not signed by a CA in the CA file"),
+        (&ca.pem, Signed { cert: ca.pem.clone(), key: ca.sign("x").key }, "is a CA certificate"),
     ] {
         let (folder, tls) = papers(trusted, &own);
         let error = tls.unwrap_err().to_string();
@@ -83,13 +83,11 @@ fn what_others_would_refuse_is_refused_at_once_with_file_and_reason() {
     }
     let (_folder, tls) = papers(&ca.pem, &ca.sign_until("node.example", 2020));
     assert!(
-        tls.unwrap_err()
-            .to_string()
-            .contains("expired at 2020-01-01T00:00:00Z, so that others would refuse it")
+        tls.unwrap_err().to_string().contains("expired at 2020-01-01T00:00:00Z, so peers would reject it")
     );
     let other_key = Signed { cert: ca.sign("node.example").cert, key: ca.sign("node.example").key };
     let (_folder, tls) = papers(&ca.pem, &other_key);
-    assert!(tls.unwrap_err().to_string().contains("the first certificate is not that of the private key"));
+    assert!(tls.unwrap_err().to_string().contains("the first certificate does not match the private key"));
     let (folder, _) = papers(&ca.pem, &ca.sign("node.example"));
     std::fs::remove_file(folder.path().join("key.pem")).unwrap();
     let error = MutualTls::new(files(folder.path())).unwrap_err().to_string();
@@ -97,7 +95,7 @@ fn what_others_would_refuse_is_refused_at_once_with_file_and_reason() {
 }
 
 #[test]
-fn the_dates_of_the_certificate_in_use_are_known() {
+fn reports_validity_of_current_certificate() {
     let ca = Authority::new();
     let (folder, tls) = papers(&ca.pem, &ca.sign_until("node.example", 2035));
     let tls = tls.unwrap();
@@ -110,7 +108,7 @@ fn the_dates_of_the_certificate_in_use_are_known() {
 }
 
 #[tokio::test]
-async fn changed_files_are_used_once_they_fit_together_and_the_last_good_ones_until_then() {
+async fn keeps_last_valid_files_until_new_set_is_consistent() {
     let (old, new) = (Authority::new(), Authority::new());
     let (folder, tls) = papers(&old.pem, &old.sign("node.example"));
     let tls = tls.unwrap();
@@ -120,17 +118,17 @@ async fn changed_files_are_used_once_they_fit_together_and_the_last_good_ones_un
     assert!(!tls.refresh().unwrap(), "nothing has changed");
     let own = new.sign("node.example");
     place(folder, "ca.pem", &new.pem);
-    assert!(tls.refresh().is_err(), "the certificate is of another authority now");
+    assert!(tls.refresh().is_err(), "the certificate does not match the new CA");
     place(folder, "cert.pem", &own.cert);
-    assert!(tls.refresh().is_err(), "the key is another one now");
-    assert_eq!(reaches(&before, &tls).await, Ok(true), "the last good set stays in force");
+    assert!(tls.refresh().is_err(), "the key does not match the new certificate");
+    assert_eq!(reaches(&before, &tls).await, Ok(true), "the last valid files stay in effect");
     place(folder, "key.pem", &own.key);
     assert!(tls.refresh().unwrap());
     let (_c, after) = papers(&new.pem, &new.sign("node.example"));
     assert_eq!(reaches(&after.unwrap(), &tls).await, Ok(true));
     assert!(reaches(&before, &tls).await.is_err());
     place(folder, "cert.pem", "rubbish");
-    assert!(tls.refresh().unwrap_err().to_string().contains("holds no PEM certificate"));
+    assert!(tls.refresh().unwrap_err().to_string().contains("contains no PEM certificate"));
     std::fs::remove_file(folder.join("ca.pem")).unwrap();
     assert!(tls.refresh().unwrap_err().to_string().contains("--ca: cannot read"));
     place_all(folder, &new.pem, &own);

@@ -26,7 +26,7 @@ fn numbered(expires_in: u32) -> impl Fn(&Asked) -> Answer {
 }
 
 #[tokio::test]
-async fn a_token_is_fetched_once_for_many_requests() {
+async fn concurrent_requests_share_one_token() {
     let tokens = Server::plain(numbered(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let client = client(&source(&tokens));
@@ -41,7 +41,7 @@ async fn a_token_is_fetched_once_for_many_requests() {
 }
 
 #[tokio::test]
-async fn an_expired_token_is_renewed_shortly_before() {
+async fn token_is_renewed_shortly_before_expiry() {
     let tokens = Server::plain(numbered(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let client = client(&source(&tokens));
@@ -56,7 +56,7 @@ async fn an_expired_token_is_renewed_shortly_before() {
 }
 
 #[tokio::test]
-async fn a_rotated_secret_gets_a_new_token_at_once() {
+async fn rotated_secret_triggers_new_token() {
     let tokens = Server::plain(numbered(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
@@ -81,7 +81,7 @@ async fn a_rotated_secret_gets_a_new_token_at_once() {
 }
 
 #[tokio::test]
-async fn tokens_are_fetched_with_tls_and_proxy_of_their_own() {
+async fn token_requests_use_separate_tls_and_proxy_settings() {
     let ca = Authority::new();
     let tokens = Server::tls(ca.acceptor("127.0.0.1", None), numbered(60)).await;
     let proxy = Server::plain(numbered(60)).await;
@@ -91,10 +91,7 @@ async fn tokens_are_fetched_with_tls_and_proxy_of_their_own() {
             "oauth2 {{\n client_id = \"id\"\n client_secret = \"s\"\n token_url = \"{url}\"\n {more}\n}}"
         ))
     };
-    assert!(
-        fetch(&with(&tokens.url("/"), ""), &server.url("/")).await.is_err(),
-        "the authority is not known"
-    );
+    assert!(fetch(&with(&tokens.url("/"), ""), &server.url("/")).await.is_err(), "the CA is not trusted");
     let trusted = with(&tokens.url("/"), &format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem)));
     fetch(&trusted, &server.url("/")).await.unwrap();
     assert_eq!(tokens.count(), 1);
@@ -108,7 +105,7 @@ async fn tokens_are_fetched_with_tls_and_proxy_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_server_that_wants_the_credentials_in_the_body_gets_them_there() {
+async fn falls_back_to_credentials_in_body() {
     let refused = Arc::new(AtomicUsize::new(0));
     let count = refused.clone();
     let tokens = Server::plain(move |asked| {
@@ -126,12 +123,12 @@ async fn a_server_that_wants_the_credentials_in_the_body_gets_them_there() {
     tokio::time::advance(Duration::from_secs(2)).await;
     tokio::time::resume();
     fetch(&client, &server.url("/")).await.unwrap();
-    assert_eq!(refused.load(Ordering::SeqCst), 1, "the second time it is known");
+    assert_eq!(refused.load(Ordering::SeqCst), 1, "the fallback is remembered");
     assert!(String::from_utf8_lossy(&tokens.last().body).ends_with("client_id=id&client_secret=hunter2+%26"));
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_without_secrets() {
+async fn token_error_does_not_leak_secrets() {
     let tokens = Server::plain(|_| {
         http::Response::builder()
             .status(400)
@@ -147,7 +144,7 @@ async fn a_refusal_is_told_without_secrets() {
 }
 
 #[tokio::test]
-async fn a_parameter_may_name_another_grant_type() {
+async fn endpoint_params_override_grant_type() {
     let tokens = Server::plain(numbered(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let source = source(&tokens).replace("audience = \"us\"", "grant_type = \"password\"");

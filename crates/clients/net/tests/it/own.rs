@@ -9,7 +9,7 @@ use http::Response;
 use net::{ClientOptions, InternalAddress, OwnAnswers, OwnConnections};
 
 #[tokio::test]
-async fn components_answer_without_a_connection_and_nobody_else_leads_there() {
+async fn internal_requests_bypass_network_and_reject_external_redirects() {
     let own =
         Server::plain(|asked| if asked.uri.path() == "/leads" { redirect("/there") } else { ok("listener") });
     let own = own.await;
@@ -32,6 +32,6 @@ async fn components_answer_without_a_connection_and_nobody_else_leads_there() {
     }
     assert_eq!((here.load(Ordering::Relaxed), own.asked.lock().len()), (1, 3));
     let refused = fetch(&client, &elsewhere.url("/")).await.unwrap_err();
-    assert!(refused.cause.contains("leads to the collector itself"), "{refused}");
+    assert!(refused.cause.contains("internal address are not allowed"), "{refused}");
     assert_eq!(own.asked.lock().len(), 3);
 }

@@ -108,7 +108,7 @@ async fn counted(io: &mut TcpStream, skipped: usize) -> Option<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn plain_requests_are_forwarded_with_the_whole_url_and_the_proxys_credentials() {
+async fn plain_request_is_forwarded_with_absolute_url_and_credentials() {
     let proxy = Server::plain(|asked| ok(&asked.uri.to_string())).await;
     let client =
         client(&format!("proxy_url = \"http://me:hunter2@{}\"\nbearer_token = \"t\"", proxy.address));
@@ -121,7 +121,7 @@ async fn plain_requests_are_forwarded_with_the_whole_url_and_the_proxys_credenti
 }
 
 #[tokio::test]
-async fn tls_goes_through_a_tunnel_that_only_the_proxy_is_told_the_credentials_of() {
+async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
     let (proxy, heads) = tunnelling("200 OK", server.address, None).await;
@@ -144,12 +144,12 @@ async fn tls_goes_through_a_tunnel_that_only_the_proxy_is_told_the_credentials_o
     assert_eq!(
         asked.version,
         http::Version::HTTP_2,
-        "what is inside of the tunnel is agreed on with the server"
+        "the protocol inside the tunnel is negotiated with the server"
     );
 }
 
 #[tokio::test]
-async fn a_proxy_may_be_reached_with_tls_itself() {
+async fn connects_to_proxy_over_tls() {
     let ca = Authority::new();
     let forwarding = Server::tls(ca.acceptor("127.0.0.1", None), |asked| ok(&asked.uri.to_string())).await;
     let tls = format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem));
@@ -177,14 +177,18 @@ async fn a_proxy_may_be_reached_with_tls_itself() {
 }
 
 #[tokio::test]
-async fn socks_proxies_are_given_names_and_a_login() {
+async fn socks_proxy_receives_host_name_and_credentials() {
     let ca = Authority::new();
     let plain = Server::plain(|asked| ok(&asked.uri.to_string())).await;
     let tls = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
     let (proxy, asked) = socks(plain.address, Some(("me", "p@ss"))).await;
     let client =
         client_with(&format!("proxy_url = \"socks5://me:p%40ss@{proxy}\""), ClientOptions::default());
-    assert_eq!(fetch(&client, "http://target.invalid/x").await.unwrap().1, "/x", "as if there were no proxy");
+    assert_eq!(
+        fetch(&client, "http://target.invalid/x").await.unwrap().1,
+        "/x",
+        "the request is the same as without a proxy"
+    );
     assert_eq!(plain.last().header("proxy-authorization"), None);
     let (proxy, also_asked) = socks(tls.address, None).await;
     let source =
@@ -200,7 +204,7 @@ async fn socks_proxies_are_given_names_and_a_login() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_refuses_is_named_as_the_step() {
+async fn proxy_failure_reports_failed_step() {
     let nowhere = ([127, 0, 0, 1], 1).into();
     let (proxy, _) = tunnelling("407 Proxy Authentication Required", nowhere, None).await;
     let error =
@@ -208,13 +212,16 @@ async fn a_proxy_that_refuses_is_named_as_the_step() {
             .await
             .unwrap_err();
     assert_eq!(error.step, Step::Proxy);
-    assert_eq!(&*error.cause, "no tunnel: HTTP/1.1 407 Proxy Authentication Required");
+    assert_eq!(&*error.cause, "CONNECT request failed: HTTP/1.1 407 Proxy Authentication Required");
     let (proxy, _) = socks(nowhere, Some(("me", "other"))).await;
     let error =
         fetch(&client(&format!("proxy_url = \"socks5://me:hunter2@{proxy}\"")), "http://target.invalid/")
             .await
             .unwrap_err();
-    assert_eq!((error.step, &*error.cause), (Step::Proxy, "the SOCKS proxy refuses user and password"));
+    assert_eq!(
+        (error.step, &*error.cause),
+        (Step::Proxy, "the SOCKS proxy rejected the username and password")
+    );
     let error = fetch(&client("proxy_url = \"http://me:hunter2@proxy.invalid\""), "http://target.invalid/")
         .await
         .unwrap_err();
@@ -226,14 +233,14 @@ async fn a_proxy_that_refuses_is_named_as_the_step() {
 }
 
 #[tokio::test]
-async fn spared_hosts_are_reached_straight() {
+async fn no_proxy_hosts_connect_directly() {
     let server = Server::plain(|_| ok("straight")).await;
     let client = client("proxy_url = \"http://proxy.invalid\"\nno_proxy = \"10.0.0.0/8\"");
     assert_eq!(fetch(&client, &server.url("/")).await.unwrap().1, "straight");
 }
 
 #[tokio::test]
-async fn the_environments_proxy_is_used_only_if_the_arguments_say_so() {
+async fn environment_proxy_requires_proxy_from_environment() {
     let proxy = Server::plain(|_| ok("by proxy")).await;
     let address = proxy.address.to_string();
     let environment = Environment::of([("http_proxy", &address), ("NO_PROXY", "spared.invalid")]);

@@ -121,7 +121,7 @@ async fn post(stream: &mut TcpStream, path: &str, body: &str) {
 }
 
 #[tokio::test]
-async fn requests_are_answered_and_measured_under_alloys_names() {
+async fn requests_are_recorded_in_alloy_compatible_metrics() {
     let stage = start("");
     let mut stream = stage.connect().await;
     post(&mut stream, "/echo", "hello").await;
@@ -135,7 +135,7 @@ async fn requests_are_answered_and_measured_under_alloys_names() {
 }
 
 #[tokio::test]
-async fn invented_methods_and_paths_make_no_new_metrics() {
+async fn unknown_methods_and_paths_share_one_series() {
     let stage = start("");
     for invented in ["AAAA /x1", "BBBB /x2"] {
         let mut stream = stage.connect().await;
@@ -149,7 +149,7 @@ async fn invented_methods_and_paths_make_no_new_metrics() {
 }
 
 #[tokio::test]
-async fn http2_is_understood_without_tls() {
+async fn serves_http2_without_tls() {
     let stage = start("");
     let builder = hyper_util::client::legacy::Client::builder(hyper_util::rt::TokioExecutor::new())
         .http2_only(true)
@@ -161,7 +161,7 @@ async fn http2_is_understood_without_tls() {
 }
 
 #[tokio::test]
-async fn too_many_connections_are_turned_away_with_an_answer_and_counted() {
+async fn connections_above_limit_get_503_and_are_counted() {
     let stage = start("conn_limit = 1");
     let first = stage.connect().await;
     stage.shows("test_server_tcp_connections{protocol=\"http\"} 1").await;
@@ -169,7 +169,7 @@ async fn too_many_connections_are_turned_away_with_an_answer_and_counted() {
     post(&mut second, "/echo", "x").await;
     let answer = rest(&mut second).await;
     assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("retry-after: 1"), "{answer}");
-    assert_eq!(answer.split("\r\n\r\n").nth(1).unwrap().len(), 34, "as long as it says");
+    assert_eq!(answer.split("\r\n\r\n").nth(1).unwrap().len(), 34, "the body length matches Content-Length");
     stage.shows("collector_server_broken_connections_total{reason=\"limit\"} 1").await;
     drop(first);
     stage.shows("test_server_tcp_connections{protocol=\"http\"} 0").await;
@@ -184,7 +184,7 @@ async fn too_many_connections_are_turned_away_with_an_answer_and_counted() {
 }
 
 #[tokio::test]
-async fn a_head_that_does_not_come_is_cut_off_and_counted() {
+async fn request_head_timeout_closes_connection_and_is_counted() {
     let stage = start("server_read_timeout = \"50ms\"");
     let mut silent = stage.connect().await;
     let mut slow = stage.connect().await;
@@ -195,7 +195,7 @@ async fn a_head_that_does_not_come_is_cut_off_and_counted() {
 }
 
 #[tokio::test]
-async fn a_body_that_does_not_come_is_answered_with_408() {
+async fn body_timeout_returns_408() {
     let stage = start("server_read_timeout = \"50ms\"");
     let mut slow = stage.connect().await;
     slow.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nbegun").await.unwrap();
@@ -203,7 +203,7 @@ async fn a_body_that_does_not_come_is_answered_with_408() {
 }
 
 #[tokio::test]
-async fn a_connection_without_requests_is_closed_after_the_idle_timeout() {
+async fn idle_connection_closes_after_timeout() {
     let stage = start("server_idle_timeout = \"50ms\"");
     let mut stream = stage.connect().await;
     stream.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await.unwrap();
@@ -211,7 +211,7 @@ async fn a_connection_without_requests_is_closed_after_the_idle_timeout() {
 }
 
 #[tokio::test]
-async fn a_body_beyond_the_limit_is_refused_whether_declared_or_not() {
+async fn rejects_oversized_body_with_or_without_content_length() {
     let stage = start("");
     let body = "x".repeat(LIMIT + (LIMIT / 2));
     let mut declared = stage.connect().await;
@@ -225,7 +225,7 @@ async fn a_body_beyond_the_limit_is_refused_whether_declared_or_not() {
 }
 
 #[tokio::test]
-async fn a_body_without_an_end_is_cut_off() {
+async fn endless_body_is_aborted() {
     let stage = start("");
     let mut endless = stage.connect().await;
     endless.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n").await.unwrap();
@@ -235,7 +235,7 @@ async fn a_body_without_an_end_is_cut_off() {
 }
 
 #[tokio::test]
-async fn bodies_share_a_bound_and_give_back_what_they_took() {
+async fn bodies_share_and_release_memory_budget() {
     let stage = start_with_memory("", 8 << 10);
     let mut large = stage.connect().await;
     large.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 8000\r\n\r\n").await.unwrap();
@@ -255,7 +255,7 @@ async fn bodies_share_a_bound_and_give_back_what_they_took() {
 }
 
 #[tokio::test]
-async fn a_shutdown_finishes_what_runs_and_accepts_nothing_more() {
+async fn shutdown_drains_requests_and_stops_accepting() {
     let stage = start("");
     let (address, go) = (stage.address(), stage.go.clone());
     let mut idle = stage.connect().await;
@@ -263,7 +263,7 @@ async fn a_shutdown_finishes_what_runs_and_accepts_nothing_more() {
     post(&mut running, "/wait", "kept").await;
     stage.waiting.notified().await;
     let stopping = tokio::spawn(stage.server.shutdown(Duration::from_secs(60)));
-    assert_eq!(rest(&mut idle).await, "", "nobody waits for those that say nothing");
+    assert_eq!(rest(&mut idle).await, "", "idle connections are closed immediately");
     while TcpStream::connect(address).await.is_ok() {}
     assert!(!stopping.is_finished());
     go.notify_one();
@@ -272,7 +272,7 @@ async fn a_shutdown_finishes_what_runs_and_accepts_nothing_more() {
 }
 
 #[tokio::test]
-async fn a_shutdown_breaks_off_what_is_not_done_at_the_deadline() {
+async fn shutdown_aborts_requests_at_deadline() {
     let stage = start("");
     let mut running = stage.connect().await;
     post(&mut running, "/wait", "").await;
@@ -292,7 +292,7 @@ async fn dropping_the_server_frees_its_address() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_is_named_with_the_remedy() {
+async fn address_in_use_error_includes_remedy() {
     let stage = start("");
     let mut config = config("").http;
     config.listen_port = stage.address().port();
@@ -302,7 +302,7 @@ async fn an_address_that_is_taken_is_named_with_the_remedy() {
     assert!(matches!(error, ServeError::Listen { .. }));
     let error = error.to_string();
     assert!(
-        error.contains(&stage.address().to_string()) && error.contains("configure an address"),
+        error.contains(&stage.address().to_string()) && error.contains("configure a free local address"),
         "{error}"
     );
 }
@@ -325,7 +325,7 @@ async fn ask(
 }
 
 #[tokio::test]
-async fn client_certificates_are_asked_for_as_configured() {
+async fn client_auth_type_controls_certificate_checks() {
     let (ca, clients, strangers) = (Authority::new(), Authority::new(), Authority::new());
     let server = ca.sign("127.0.0.1");
     let known = clients.sign("me");
@@ -349,7 +349,7 @@ async fn client_certificates_are_asked_for_as_configured() {
 }
 
 #[tokio::test]
-async fn certificates_of_version_1_do_where_nobody_verifies_them() {
+async fn x509_v1_certificates_work_without_verification() {
     // Generated for these tests with `openssl x509 -req` and no extensions. It grants no access.
     let text = include_str!("support/version1.pem").to_owned();
     let old = crate::support::Signed { cert: text.clone(), key: text };
@@ -372,12 +372,12 @@ async fn certificates_of_version_1_do_where_nobody_verifies_them() {
             fetch(&client(&format!("tls_config {{\nca_pem = {}\n{own}\n}}", quoted(&old.cert))), &url)
                 .await
                 .unwrap_err();
-        assert!(error.cause.contains("of X.509 version 1, which can't name hosts"), "{error}");
+        assert!(error.cause.contains("X.509 version 1 cannot contain host names"), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_failed_handshake_is_counted_and_delays_nobody() {
+async fn failed_handshake_is_counted_and_does_not_block_others() {
     let ca = Authority::new();
     let stage = start(&tls(&ca.sign("127.0.0.1"), ""));
     let _silent = stage.connect().await;
@@ -395,7 +395,7 @@ async fn rest_bytes(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn certificate_files_are_read_again_and_a_broken_one_leaves_the_last_in_force() {
+async fn reloads_certificates_and_keeps_last_valid_one() {
     let (old, new) = (Authority::new(), Authority::new());
     let folder = tempfile::tempdir().unwrap();
     let put = |name: &str, text: &str| {
@@ -419,7 +419,7 @@ async fn certificate_files_are_read_again_and_a_broken_one_leaves_the_last_in_fo
 }
 
 #[tokio::test]
-async fn after_a_change_nobody_stays_in_whom_it_would_not_let_in() {
+async fn reconfiguration_closes_existing_connections() {
     let mut stage = start("");
     let mut idle = stage.connect().await;
     idle.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await.unwrap();
@@ -435,7 +435,7 @@ async fn after_a_change_nobody_stays_in_whom_it_would_not_let_in() {
     stage.server.change(&changed).unwrap();
     rest(&mut idle).await;
     stage.go.notify_one();
-    assert!(rest(&mut running).await.ends_with("kept"), "a running request is finished");
+    assert!(rest(&mut running).await.ends_with("kept"), "the request in progress completes");
     assert!(ask(&stage, &ca, None).await.is_ok(), "the address is the same");
 
     let mut moved = changed.clone();
@@ -444,5 +444,5 @@ async fn after_a_change_nobody_stays_in_whom_it_would_not_let_in() {
     let broken = config("tls {\ncert_pem = \"nonsense\"\nkey_pem = \"hunter2\"\n}").http;
     let error = stage.server.change(&broken).unwrap_err().to_string();
     assert!(error.contains("tls.cert_pem") && !error.contains("hunter2"), "{error}");
-    assert!(ask(&stage, &ca, None).await.is_ok(), "the old arguments stay");
+    assert!(ask(&stage, &ca, None).await.is_ok(), "the previous arguments stay in effect");
 }

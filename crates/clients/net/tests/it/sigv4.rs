@@ -74,17 +74,17 @@ fn keys(id: &str) -> Answer {
 const STATIC: &str = "region = \"eu-central-1\"\naccess_key = \"AKIDCONFIGURED\"\nsecret_key = \"hunter2\"";
 
 #[tokio::test]
-async fn configured_keys_sign_each_request_for_region_and_service() {
+async fn static_keys_sign_for_region_and_service() {
     let server = receiver().await;
     fetch(&signing(STATIC, &[]), &server.url("//api/../write")).await.unwrap();
     let asked = server.last();
     assert_eq!(signed(&asked), ("AKIDCONFIGURED".to_owned(), "eu-central-1 aps".to_owned()));
-    assert_eq!(asked.uri.path(), "/write", "the path is as clean as the one that was signed");
+    assert_eq!(asked.uri.path(), "/write", "the request uses the normalized path that was signed");
     fetch(&signing(STATIC, &[]), &server.url("/api/v1/remote_write/")).await.unwrap();
     assert_eq!(
         server.last().uri.path(),
         "/api/v1/remote_write",
-        "without the slash at the end, as Prometheus sends it"
+        "the trailing slash is removed, as in Prometheus"
     );
     assert!(
         asked.header("x-amz-date").unwrap().ends_with('Z') && asked.header("x-amz-security-token").is_none()
@@ -95,7 +95,7 @@ async fn configured_keys_sign_each_request_for_region_and_service() {
 }
 
 #[tokio::test]
-async fn a_signature_is_for_one_host() {
+async fn signature_is_not_forwarded_to_another_host() {
     let other = receiver().await;
     let target = format!("http://localhost:{}/", other.address.port());
     let server = Server::plain(move |_| redirect(&target)).await;
@@ -105,7 +105,7 @@ async fn a_signature_is_for_one_host() {
 }
 
 #[tokio::test]
-async fn the_environment_gives_keys_and_region() {
+async fn reads_keys_and_region_from_environment() {
     let server = receiver().await;
     let client = signing(
         "",
@@ -123,7 +123,7 @@ async fn the_environment_gives_keys_and_region() {
 }
 
 #[tokio::test]
-async fn what_is_missing_is_named() {
+async fn errors_name_missing_setting() {
     let server = receiver().await;
     let keys = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "s")];
     let nowhere = [("HOME", "/nowhere"), ("AWS_EC2_METADATA_DISABLED", "true")];
@@ -137,7 +137,7 @@ async fn what_is_missing_is_named() {
         (
             "region = \"r\"\nprofile = \"gone\"",
             &nowhere[..],
-            "there is no profile \"gone\" in /nowhere/.aws/credentials",
+            "profile \"gone\" not found in /nowhere/.aws/credentials",
         ),
         ("region = \"r\"", &[("AWS_WEB_IDENTITY_TOKEN_FILE", "/t")], "AWS_ROLE_ARN is not"),
     ] {
@@ -149,7 +149,7 @@ async fn what_is_missing_is_named() {
 }
 
 #[tokio::test]
-async fn a_role_is_assumed_with_the_keys_and_kept() {
+async fn assumed_role_credentials_are_cached() {
     let server = receiver().await;
     let sts = Server::plain(roles).await;
     let client = signing(
@@ -182,14 +182,14 @@ async fn a_role_is_assumed_with_the_keys_and_kept() {
 }
 
 #[tokio::test]
-async fn a_refused_role_is_told_without_what_aws_repeats_of_the_request() {
+async fn sts_error_omits_echoed_request_data() {
     let server = receiver().await;
     for (code, shown) in
-        [("AccessDenied", "AccessDenied: told"), ("SignatureDoesNotMatch", "SignatureDoesNotMatch")]
+        [("AccessDenied", "AccessDenied: details"), ("SignatureDoesNotMatch", "SignatureDoesNotMatch")]
     {
         let sts = Server::plain(move |_| {
             let body = format!(
-                "<ErrorResponse><Error><Code>{code}</Code><Message>told</Message></Error></ErrorResponse>"
+                "<ErrorResponse><Error><Code>{code}</Code><Message>details</Message></Error></ErrorResponse>"
             );
             http::Response::builder().status(403).body(body.into()).unwrap()
         })
@@ -202,7 +202,7 @@ async fn a_refused_role_is_told_without_what_aws_repeats_of_the_request() {
 }
 
 #[tokio::test]
-async fn a_web_identity_is_exchanged_without_keys() {
+async fn exchanges_web_identity_without_keys() {
     let server = receiver().await;
     let sts = Server::plain(roles).await;
     let folder = tempfile::tempdir().unwrap();
@@ -239,7 +239,7 @@ fn path(path: &Path) -> &str {
 }
 
 #[tokio::test]
-async fn profiles_hold_keys_or_refer_to_others() {
+async fn resolves_profiles_and_source_profiles() {
     let server = receiver().await;
     let sts = Server::plain(roles).await;
     let home = home(
@@ -278,13 +278,13 @@ async fn profiles_hold_keys_or_refer_to_others() {
     assert_eq!(
         key_of(&signing("region = \"r\"", &with_keys), &server).await.unwrap(),
         "ENV",
-        "keys go before a variable's profile"
+        "environment keys take precedence over AWS_PROFILE"
     );
     assert_eq!(key_of(&signing("profile = \"env\"", &with_keys), &server).await.unwrap(), "OF-of-env");
     for (profile, part) in [
-        ("circle", "profiles refer to each other"),
+        ("circle", "the source_profile chain is longer than"),
         ("sso", "sso_session of profile \"sso\" is not supported"),
-        ("mfa", "second factor"),
+        ("mfa", "requires interactive MFA"),
     ] {
         let error =
             key_of(&signing(&format!("profile = \"{profile}\""), &variables), &server).await.unwrap_err();
@@ -293,7 +293,7 @@ async fn profiles_hold_keys_or_refer_to_others() {
 }
 
 #[tokio::test]
-async fn rotated_keys_of_a_file_are_noticed() {
+async fn rereads_rotated_credentials_file() {
     let server = receiver().await;
     let keys =
         |id: &str| format!("[default]\nregion = r\naws_access_key_id = {id}\naws_secret_access_key = s\n");
@@ -308,7 +308,7 @@ async fn rotated_keys_of_a_file_are_noticed() {
 }
 
 #[tokio::test]
-async fn containers_give_keys_to_those_who_hold_their_token() {
+async fn container_credentials_use_authorization_token() {
     let server = receiver().await;
     let agent = Server::plain(|asked| {
         if asked.header("authorization") == Some("token") { keys("CONTAINER") } else { status(401) }
@@ -330,13 +330,13 @@ async fn containers_give_keys_to_those_who_hold_their_token() {
     }
     assert_eq!((agent.count(), agent.last().uri.path()), (2, "/v1/credentials"));
     let error = key_of(&signing("region = \"r\"", &[full]), &server).await.unwrap_err();
-    assert_eq!(&*error.cause, "sigv4: /v1/credentials answers 401 Unauthorized");
+    assert_eq!(&*error.cause, "sigv4: /v1/credentials returned 401 Unauthorized");
     let far = signing("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example/")]);
-    assert!(key_of(&far, &server).await.unwrap_err().cause.contains("not fetched without TLS"));
+    assert!(key_of(&far, &server).await.unwrap_err().cause.contains("must use https unless"));
 }
 
 #[tokio::test]
-async fn machines_give_the_keys_of_their_role() {
+async fn uses_instance_role_credentials() {
     let server = receiver().await;
     let metadata = Server::plain(|asked| {
         let has_token = asked.header("x-aws-ec2-metadata-token") == Some("once");
@@ -369,7 +369,7 @@ async fn machine_key(endpoint: &str, more: (&str, &str)) -> Result<String, Error
 }
 
 #[tokio::test]
-async fn a_machine_that_gives_no_token_is_asked_without() {
+async fn falls_back_to_imdsv1_without_token() {
     let answer = |asked: &Asked, token: u16| match (
         asked.method.as_str(),
         asked.uri.path(),
@@ -395,13 +395,15 @@ async fn a_machine_that_gives_no_token_is_asked_without() {
     let strict = Server::plain(|asked| if asked.method == "PUT" { status(403) } else { status(401) }).await;
     let error = machine_key(&strict.url(""), ("", "")).await.unwrap_err();
     assert!(
-        error.cause.contains("wants a token and gives none: in a container, raise the instance's hop limit"),
+        error.cause.contains(
+            "requires a token, but none was issued: in a container, raise the instance's hop limit"
+        ),
         "{error}"
     );
 }
 
 #[tokio::test]
-async fn a_token_that_never_comes_is_not_waited_for() {
+async fn falls_back_to_imdsv1_after_token_timeout() {
     let metadata =
         Server::plain(|asked| if asked.uri.path().ends_with("/r") { keys("MACHINE") } else { ok("r") }).await;
     // Simulate a hop limit of 1: all requests arrive, but the token response is lost.
@@ -426,14 +428,14 @@ async fn a_token_that_never_comes_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn expired_and_broken_answers_are_refused() {
+async fn rejects_expired_and_malformed_credentials() {
     let server = receiver().await;
     for (body, part) in [
         (
             r#"{"AccessKeyId":"A","SecretAccessKey":"hunter2","Expiration":"2020-01-01T00:00:00Z"}"#,
-            "have expired at 2020-01-01",
+            "expired at 2020-01-01",
         ),
-        (r#"{"AccessKeyId":"A","SecretAccessKey":"hunter2","Expiration":"soon"}"#, "expiry is no time"),
+        (r#"{"AccessKeyId":"A","SecretAccessKey":"hunter2","Expiration":"soon"}"#, "invalid expiration time"),
         (r#"{"AccessKeyId":"A"}"#, "has no SecretAccessKey"),
         ("hunter2", "has no AccessKeyId"),
         (r#"{"Code":"AssumeRoleUnauthorizedAccess"}"#, "AssumeRoleUnauthorizedAccess"),
@@ -450,7 +452,7 @@ async fn expired_and_broken_answers_are_refused() {
 }
 
 #[tokio::test]
-async fn other_headers_of_the_configuration_are_signed_too() {
+async fn configured_headers_are_signed() {
     let server = receiver().await;
     let cloud: CloudAuthConfig =
         syntax::decode_str(&format!("sigv4 {{\n{STATIC}\n}}"), &syntax::Scope::new()).unwrap();

@@ -22,7 +22,7 @@ fn client(http2: Http2Use, socket: Option<PathBuf>) -> Client {
 }
 
 #[tokio::test]
-async fn requests_go_to_a_unix_socket_whatever_the_host() {
+async fn unix_socket_is_used_for_any_host() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("engine.sock");
     let listener = UnixListener::bind(&path).unwrap();
@@ -65,7 +65,7 @@ impl Answer for Grpc {
 }
 
 #[tokio::test]
-async fn http2_needs_no_tls_and_brings_trailers() {
+async fn http2_without_tls_delivers_trailers() {
     let config: HttpServerConfig =
         syntax::decode_str("listen_address = \"127.0.0.1\"\nlisten_port = 0", &Scope::new()).unwrap();
     let metrics = ServerMetrics::register("test", &prometheus::Registry::new()).unwrap();

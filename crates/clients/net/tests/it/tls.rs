@@ -17,7 +17,7 @@ fn trusting(ca: &Authority, more: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_configured_authority_is_trusted_and_http2_is_negotiated() {
+async fn trusts_configured_ca_and_negotiates_http2() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("hello")).await;
     assert_eq!(fetch(&client(&trusting(&ca, "")), &server.url("/")).await.unwrap().1, "hello");
@@ -28,10 +28,10 @@ async fn a_configured_authority_is_trusted_and_http2_is_negotiated() {
     let options = ClientOptions { http2: net::Http2Use::Never, ..ClientOptions::default() };
     let by_option = Client::new(&config(&trusting(&ca, "")), options.clone()).unwrap();
     fetch(&by_option, &server.url("/")).await.unwrap();
-    assert_eq!(server.last().version, Version::HTTP_11, "the component's own default");
+    assert_eq!(server.last().version, Version::HTTP_11, "the component's default applies");
     let source = format!("enable_http2 = true\n{}", trusting(&ca, ""));
     fetch(&Client::new(&config(&source), options).unwrap(), &server.url("/")).await.unwrap();
-    assert_eq!(server.last().version, Version::HTTP_2, "configuration goes before it");
+    assert_eq!(server.last().version, Version::HTTP_2, "enable_http2 overrides the component's default");
 }
 
 /// Forwards connections to a server. On a signal, it silently stops forwarding the first one.
@@ -60,7 +60,7 @@ async fn passing_on(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Se
 }
 
 #[tokio::test]
-async fn a_silent_http2_connection_is_asked_whether_it_lives_and_replaced_if_it_does_not() {
+async fn dead_http2_connection_is_detected_and_replaced() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
     let (address, connections, cut) = passing_on(&server).await;
@@ -78,7 +78,7 @@ async fn a_silent_http2_connection_is_asked_whether_it_lives_and_replaced_if_it_
     fetch(&client, &url).await.unwrap();
     idle_for(200).await;
     fetch(&client, &url).await.unwrap();
-    assert_eq!(connections.load(Ordering::SeqCst), 1, "one that answers is kept");
+    assert_eq!(connections.load(Ordering::SeqCst), 1, "a responsive connection is kept");
     cut.send(true).unwrap();
     idle_for(80).await;
     fetch(&client, &url).await.unwrap();
@@ -87,7 +87,7 @@ async fn a_silent_http2_connection_is_asked_whether_it_lives_and_replaced_if_it_
 }
 
 #[tokio::test]
-async fn one_http2_connection_serves_all_requests_unless_none_is_to_be_kept() {
+async fn http2_connection_is_reused_unless_keep_alive_is_off() {
     let ca = Authority::new();
     for (keep_alive, connections) in [(true, 1), (false, 3)] {
         let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
@@ -104,7 +104,7 @@ async fn one_http2_connection_serves_all_requests_unless_none_is_to_be_kept() {
 }
 
 #[tokio::test]
-async fn strangers_are_refused_unless_verification_is_off() {
+async fn rejects_untrusted_server_unless_verification_is_off() {
     let (ca, other) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
     let error = fetch(&client(&trusting(&other, "")), &server.url("/")).await.unwrap_err();
@@ -116,7 +116,7 @@ async fn strangers_are_refused_unless_verification_is_off() {
 }
 
 #[tokio::test]
-async fn the_certificate_must_bear_the_host_or_the_configured_name() {
+async fn certificate_must_match_host_or_server_name() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("metrics.example", None), |_| ok("")).await;
     let error = fetch(&client(&trusting(&ca, "")), &server.url("/")).await.unwrap_err();
@@ -127,7 +127,7 @@ async fn the_certificate_must_bear_the_host_or_the_configured_name() {
 }
 
 #[tokio::test]
-async fn a_client_certificate_is_shown_to_servers_that_want_one() {
+async fn presents_client_certificate() {
     let (ca, clients) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("known")).await;
     assert!(fetch(&client(&trusting(&ca, "")), &server.url("/")).await.is_err());
@@ -138,7 +138,7 @@ async fn a_client_certificate_is_shown_to_servers_that_want_one() {
 }
 
 #[tokio::test]
-async fn certificate_files_are_read_when_needed_and_again_when_they_change() {
+async fn certificate_files_are_loaded_lazily_and_reloaded() {
     let (ca, old) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
@@ -155,7 +155,7 @@ async fn certificate_files_are_read_when_needed_and_again_when_they_change() {
 }
 
 #[tokio::test]
-async fn a_changed_client_certificate_is_shown_at_the_next_request_on_a_new_connection() {
+async fn changed_client_certificate_forces_new_connection() {
     let (ca, clients) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
@@ -179,12 +179,12 @@ async fn a_changed_client_certificate_is_shown_at_the_next_request_on_a_new_conn
     place(&Authority::new().sign("me"));
     assert!(
         fetch(&client, &server.url("/")).await.is_err(),
-        "a stranger is refused even though an old connection was good"
+        "an untrusted certificate is rejected although the old connection was accepted"
     );
 }
 
 #[tokio::test]
-async fn a_certificate_that_signs_itself_is_trusted_if_it_is_configured() {
+async fn trusts_configured_self_signed_certificate() {
     let alone = Signed::by_itself("127.0.0.1", 4000);
     let server = Server::tls(alone.acceptor(None, rustls::ALL_VERSIONS), |_| ok("alone")).await;
     let with = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
@@ -202,7 +202,7 @@ async fn a_certificate_that_signs_itself_is_trusted_if_it_is_configured() {
 }
 
 #[tokio::test]
-async fn a_servers_certificate_can_be_trusted_without_its_authority() {
+async fn trusts_pinned_server_certificate_without_its_ca() {
     let ca = Authority::new();
     let name = "127.0.0.1";
     let signed = ca.sign(name);
@@ -210,10 +210,7 @@ async fn a_servers_certificate_can_be_trusted_without_its_authority() {
     let with = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
     assert_eq!(fetch(&with(&signed.cert), &server.url("/")).await.unwrap().1, "known");
     let error = fetch(&with(&ca.sign(name).cert), &server.url("/")).await.unwrap_err();
-    assert!(
-        error.cause.contains("UnknownIssuer: signed by none of the authorities that are trusted"),
-        "{error}"
-    );
+    assert!(error.cause.contains("UnknownIssuer: not signed by a trusted CA"), "{error}");
     // The issuer gets rcgen's default name, so that it matches the subject.
     let signed = Authority::named("rcgen self signed cert").sign(name);
     let server = Server::tls(signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("namesake")).await;
@@ -221,15 +218,15 @@ async fn a_servers_certificate_can_be_trusted_without_its_authority() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_is_called_one() {
+async fn error_explains_plaintext_server() {
     let server = Server::plain(|_| ok("")).await;
     let url = server.url("/").replace("http:", "https:");
     let error = fetch(&client("tls_config {\n insecure_skip_verify = true\n}"), &url).await.unwrap_err();
-    assert!(error.cause.contains("does not speak TLS at this port"), "{error}");
+    assert!(error.cause.contains("does not use TLS on this port"), "{error}");
 }
 
 #[tokio::test]
-async fn versions_before_the_least_that_is_wanted_are_not_spoken() {
+async fn rejects_versions_below_min_version() {
     let ca = Authority::new();
     let old = Server::tls(ca.sign("127.0.0.1").acceptor(None, &[&rustls::version::TLS12]), |_| ok("")).await;
     for version in ["TLS10", "TLS11", "TLS12"] {
@@ -246,7 +243,7 @@ async fn versions_before_the_least_that_is_wanted_are_not_spoken() {
 }
 
 #[tokio::test]
-async fn broken_files_are_named_with_their_path() {
+async fn invalid_file_errors_include_path() {
     let server = Server::tls(Authority::new().acceptor("127.0.0.1", None), |_| ok("")).await;
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str, text: &str| {
@@ -262,19 +259,19 @@ async fn broken_files_are_named_with_their_path() {
     for (arguments, message) in [
         (
             format!("ca_file = \"{rubbish}\""),
-            format!("tls_config.ca_file: {rubbish}: holds no PEM certificate"),
+            format!("tls_config.ca_file: {rubbish}: contains no PEM certificate"),
         ),
         (
             format!("cert_file = \"{cert}\"\nkey_file = \"{rubbish}\""),
-            format!("tls_config.key_file: {rubbish}: holds no PEM private key"),
+            format!("tls_config.key_file: {rubbish}: contains no PEM private key"),
         ),
         (
             format!("cert_file = \"{cert}\"\nkey_file = \"{encrypted}\""),
-            format!("tls_config.key_file: {encrypted}: holds an encrypted"),
+            format!("tls_config.key_file: {encrypted}: contains an encrypted"),
         ),
         (
             format!("cert_file = \"{cert}\"\nkey_file = \"{key}\""),
-            format!("tls_config.cert_file: {cert}: the first certificate is not that of the private key"),
+            format!("tls_config.cert_file: {cert}: the first certificate does not match the private key"),
         ),
         (
             format!("cert_file = \"{cert}\"\nkey_file = \"/gone\""),
@@ -304,7 +301,7 @@ async fn plain_requests_need_no_certificates() {
 }
 
 #[test]
-fn unusable_material_is_refused_by_name() {
+fn invalid_inline_pem_error_names_argument() {
     for (source, argument) in [
         ("tls_config {\n ca_pem = \"nonsense\"\n}".to_owned(), "tls_config.ca_pem"),
         (
@@ -328,7 +325,7 @@ fn unusable_material_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_body_ends_with_its_connection_even_without_a_word() {
+async fn body_ends_without_close_notify() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let ca = Authority::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

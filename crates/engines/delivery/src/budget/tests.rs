@@ -93,7 +93,7 @@ fn competitors() -> [(Disk, Writer, Writer); 2] {
 }
 
 #[test]
-fn a_log_uses_the_capacity_that_others_leave_unused() {
+fn log_uses_capacity_unused_by_others() {
     for (_disk, mut first, mut second) in competitors() {
         second.fill(BUDGET / 10);
         first.fill(BUDGET / 10 * 9);
@@ -109,7 +109,7 @@ fn a_log_uses_the_capacity_that_others_leave_unused() {
 }
 
 #[test]
-fn an_idle_log_above_its_fair_share_frees_space_for_another() {
+fn idle_log_above_fair_share_frees_space() {
     for (_disk, mut idle, mut busy) in competitors() {
         idle.fill(BUDGET);
         for _ in 0..BUDGET / WRITE {
@@ -125,7 +125,7 @@ fn an_idle_log_above_its_fair_share_frees_space_for_another() {
 }
 
 #[test]
-fn many_logs_do_not_increase_the_share_of_their_quota() {
+fn log_count_does_not_increase_quota_share() {
     let disk = Disk::new();
     let (shared, single) = (disk.quota(None), disk.quota(None));
     let mut logs: Vec<Writer> = (0..4).map(|name| disk.log(&name.to_string(), &shared)).collect();
@@ -143,7 +143,7 @@ fn many_logs_do_not_increase_the_share_of_their_quota() {
 }
 
 #[test]
-fn backpressure_starts_before_any_waiting_writer_loses_data() {
+fn backpressure_starts_before_protected_log_loses_data() {
     for (_disk, mut first, mut second) in competitors() {
         first.log.account().protect();
         second.log.account().protect();
@@ -161,7 +161,7 @@ fn backpressure_starts_before_any_waiting_writer_loses_data() {
 }
 
 #[test]
-fn a_waiting_writer_gets_its_share_from_one_that_drops_its_oldest_data() {
+fn protected_log_reclaims_share_from_drop_oldest_log() {
     for (_disk, mut dropping, mut waiting) in competitors() {
         waiting.log.account().protect();
         dropping.fill(BUDGET);
@@ -175,7 +175,7 @@ fn a_waiting_writer_gets_its_share_from_one_that_drops_its_oldest_data() {
 }
 
 #[test]
-fn the_budget_never_exceeds_the_free_space() {
+fn budget_never_exceeds_free_space() {
     let disk = Disk::new();
     let quota = disk.quota(Some(10 * SIZE));
     let (mut first, mut second) = (disk.log("first", &quota), disk.log("second", &disk.quota(None)));
@@ -195,7 +195,7 @@ fn the_budget_never_exceeds_the_free_space() {
 }
 
 #[test]
-fn a_volume_that_another_program_fills_costs_no_stored_data() {
+fn volume_filled_by_other_program_loses_no_stored_data() {
     let disk = Disk::new();
     let mut writer = disk.log("log", &disk.quota(None));
     writer.fill(BUDGET / 2);

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_the_oldest_data_of_any_peer() {
+    fn limit_is_oldest_data_of_any_peer() {
         let empty = PeerState::Reported(BacklogReport::default());
         let decision = Node::new().run(1, Idle, &[("a", has(20, Idle)), ("b", has(10, Idle)), ("c", empty)]);
         assert_eq!((decision.limits, decision.awaited.len()), (vec![(7, 10)], 2));
@@ -212,36 +212,39 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_sends_nothing_learns_of_the_outage_from_its_peers() {
+    fn idle_node_detects_outage_from_peer_reports() {
         assert_eq!(Node::new().run(3600, Idle, &[("a", has(10, Failing))]).limits, [(7, 10)]);
     }
 
     #[test]
-    fn a_peer_that_drains_a_long_backlog_has_no_timeout() {
+    fn peer_draining_long_backlog_never_times_out() {
         let mut node = Node { is_full: true, ..Node::new() };
         assert_eq!(node.run(3600, Idle, &[("a", has(10, Delivering))]).limits, [(7, 10)]);
     }
 
     #[test]
-    fn a_peer_that_fails_alone_or_does_not_respond_times_out() {
+    fn failing_or_unresponsive_peer_times_out() {
         for state in [has(10, Failing), PeerState::Unresponsive] {
             let (mut node, peers) = (Node::new(), [("a", state)]);
             assert_eq!(node.run(30, Delivering, &peers).awaited.len(), 1);
             let decision = node.run(1, Delivering, &peers);
             assert_eq!((decision.limits, decision.abandoned.len()), (vec![(7, i64::MAX)], 1));
-            assert!(node.run(1, Delivering, &peers).abandoned.is_empty(), "it is reported once");
+            assert!(
+                node.run(1, Delivering, &peers).abandoned.is_empty(),
+                "an abandoned peer is reported only once"
+            );
         }
     }
 
     #[test]
-    fn a_peer_whose_disk_fails_times_out_although_no_node_delivers() {
+    fn peer_with_failed_disk_times_out_while_no_node_delivers() {
         let (mut node, peers) = (Node::new(), [("a", has(i64::MIN, Activity::Stuck))]);
         assert_eq!(node.run(30, Idle, &peers).limits, [(7, i64::MIN)]);
         assert_eq!(node.run(1, Idle, &peers).limits, [(7, i64::MAX)]);
     }
 
     #[test]
-    fn a_timeout_starts_again_after_a_long_rest() {
+    fn timeout_restarts_after_long_suspension() {
         let (mut node, peers) = (Node::new(), [("a", has(10, Failing))]);
         node.run(31, Delivering, &peers);
         node.coordinator.rest();
@@ -252,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_peer_is_awaited_until_both_the_timeout_and_the_outage_have_ended() {
+    fn missing_peer_is_awaited_until_timeout_and_outage_end() {
         let missing = |seconds| [("a", PeerState::Missing(Duration::from_secs(seconds)))];
         let mut node = Node::new();
         assert_eq!(node.run(1, Delivering, &missing(29)).limits, []);
@@ -261,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_cannot_read_its_oldest_data_stops_waiting_for_a_busy_peer() {
+    fn node_blocked_on_own_log_stops_waiting_for_busy_peer() {
         let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
         assert_eq!(node.run(100, Idle, &[("a", has(10, Failing))]).limits, [(7, 10)]);
         assert_eq!(node.run(29, Idle, &[("a", has(10, Delivering))]).limits, [(7, 10)]);
@@ -269,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_of_zero_never_waits_for_a_missing_peer() {
+    fn zero_timeout_never_waits_for_missing_peer() {
         let mut node = Node { coordinator: Coordinator::new(Duration::ZERO), ..Node::new() };
         assert_eq!(
             node.run(1, Failing, &[("a", PeerState::Missing(Duration::ZERO))]).limits,
@@ -278,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_out_of_memory_stops_waiting_for_an_idle_peer() {
+    fn out_of_memory_node_stops_waiting_for_idle_peer() {
         let (mut node, peers) = (Node::new(), [("a", has(10, Idle))]);
         assert_eq!(node.run(100, Idle, &peers).limits, [(7, 10)]);
         node.is_full = true;

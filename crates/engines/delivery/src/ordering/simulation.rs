@@ -257,7 +257,7 @@ fn every_payload_arrives_once_and_in_order() {
 }
 
 #[test]
-fn the_schedules_reorder_payloads_without_the_rule() {
+fn schedules_reorder_payloads_without_holds() {
     let reordered = (0..20).filter(|seed| !Simulation::run(*seed, Coordination::Reports).verify());
     assert!(reordered.count() > 15);
 }

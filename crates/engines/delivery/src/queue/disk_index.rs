@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lower_bound_rises_as_a_sorted_log_is_read() {
+    fn lower_bound_rises_as_sorted_log_is_read() {
         let mut index = DiskIndex::default();
         (0..3).for_each(|record| index.push(7, record, 10 + record as i64));
         assert_eq!(index.range(7), Some((10, 12)));
@@ -100,7 +100,7 @@ mod tests {
     proptest! {
         /// Some records are skipped, as corrupt ones are.
         #[test]
-        fn the_range_contains_every_unread_record(
+        fn range_contains_every_unread_record(
             log in prop::collection::vec((0_u64..2, 0_i64..50, prop::bool::weighted(0.9)), 0..300),
         ) {
             let mut index = DiskIndex::default();

@@ -68,7 +68,7 @@ fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<Write<R
 }
 
 #[test]
-fn a_full_queue_refuses_and_takes_again_when_something_was_acknowledged() {
+fn full_queue_rejects_until_batch_is_acknowledged() {
     let mut queue = memory(2);
     let source = Source::new(10);
     let now = Instant::now();
@@ -82,7 +82,7 @@ fn a_full_queue_refuses_and_takes_again_when_something_was_acknowledged() {
 }
 
 #[test]
-fn a_batch_larger_than_the_queue_is_taken_when_nothing_else_is_there() {
+fn oversized_batch_is_accepted_by_empty_queue() {
     let mut queue = memory(2);
     let now = Instant::now();
     assert!(queue.enqueue(Source::new(10_000).batch(1, 1), now).is_ok());
@@ -90,19 +90,19 @@ fn a_batch_larger_than_the_queue_is_taken_when_nothing_else_is_there() {
 }
 
 #[test]
-fn a_lane_is_sent_when_it_fills_or_its_first_batch_is_due_or_flushed() {
+fn lane_is_sent_when_full_due_or_flushed() {
     let mut queue = memory(100);
     let source = Source::new(10);
     let now = Instant::now();
     assert_eq!(queue.step(0, now), Step::Wait(None));
     let wake = queue.enqueue(source.batch(1, 0), now).unwrap();
-    assert_eq!(wake.lane, Some(0), "to set the clock");
+    assert_eq!(wake.lane, Some(0), "the shard must be woken to start its timer");
     assert_eq!(queue.step(0, now), Step::Wait(Some(now + DEADLINE)));
     assert_eq!(queue.step(0, now + DEADLINE), Step::Send);
     for at in 1..9 {
         assert_eq!(queue.enqueue(source.batch(1, at), now).unwrap(), Wake::default());
     }
-    assert_eq!(queue.enqueue(source.batch(1, 9), now).unwrap().lane, Some(0), "a hundred rows");
+    assert_eq!(queue.enqueue(source.batch(1, 9), now).unwrap().lane, Some(0), "100 rows fill a request");
     assert_eq!(queue.step(0, now), Step::Send);
     queue.peek(0, 9);
     assert!(queue.complete(0, 10, 0, now).idle);
@@ -112,11 +112,15 @@ fn a_lane_is_sent_when_it_fills_or_its_first_batch_is_due_or_flushed() {
     assert_eq!(queue.step(0, now), Step::Send);
     queue.complete(0, 1, 0, now);
     queue.enqueue(source.batch(1, 11), now).unwrap();
-    assert_eq!(queue.step(0, now), Step::Wait(Some(now + DEADLINE)), "a flush is for what is there");
+    assert_eq!(
+        queue.step(0, now),
+        Step::Wait(Some(now + DEADLINE)),
+        "a flush applies only to data that was already queued"
+    );
 }
 
 #[test]
-fn a_batch_that_takes_several_requests_goes_on_where_it_stopped() {
+fn multi_request_batch_resumes_at_first_unsent_row() {
     let mut queue = memory(100);
     let now = Instant::now();
     queue.enqueue(Source::new(250).batch(1, 1), now).unwrap();
@@ -131,7 +135,7 @@ fn a_batch_that_takes_several_requests_goes_on_where_it_stopped() {
 }
 
 #[test]
-fn what_failed_without_an_end_is_there_again() {
+fn unresolved_batch_stays_in_lane() {
     let mut queue = memory(100);
     let source = Source::new(10);
     let now = Instant::now();
@@ -142,7 +146,7 @@ fn what_failed_without_an_end_is_there_again() {
 }
 
 #[test]
-fn lanes_change_only_between_requests_and_every_source_keeps_its_order() {
+fn resharding_waits_for_requests_and_keeps_source_order() {
     let mut queue = memory(1000);
     let source = Source::new(1);
     let now = Instant::now();
@@ -150,14 +154,14 @@ fn lanes_change_only_between_requests_and_every_source_keeps_its_order() {
         queue.enqueue(source.batch(at % 6, at as i64), now).unwrap();
     }
     queue.peek(0, 0);
-    assert!(!queue.set_lanes(4).all_lanes, "a request is under way");
-    assert_eq!(queue.step(0, now + DEADLINE), Step::Wait(None), "and no other begins");
+    assert!(!queue.set_lanes(4).all_lanes, "a request is in flight");
+    assert_eq!(queue.step(0, now + DEADLINE), Step::Wait(None), "no new request starts during resharding");
     assert!(queue.complete(0, 1, 0, now).all_lanes);
     assert_eq!(queue.lanes(), 4);
     queue.enqueue(source.batch(3, 63), now).unwrap();
 
     let mut lanes: Vec<Vec<i64>> = (0..4).map(|at| lane(&mut queue, at)).collect();
-    assert!(lanes.iter().filter(|lane| !lane.is_empty()).count() > 1, "sources spread");
+    assert!(lanes.iter().filter(|lane| !lane.is_empty()).count() > 1, "sources are spread across lanes");
     for source in 0..6 {
         let of_source =
             |lane: &Vec<i64>| lane.iter().copied().filter(|at| at % 6 == source).collect::<Vec<_>>();
@@ -169,11 +173,11 @@ fn lanes_change_only_between_requests_and_every_source_keeps_its_order() {
     assert!(queue.set_lanes(1).all_lanes);
     let mut all: Vec<i64> = lanes.drain(..).flatten().collect();
     all.sort_unstable();
-    assert_eq!(lane(&mut queue, 0), all, "back in the order in which they came");
+    assert_eq!(lane(&mut queue, 0), all, "arrival order is restored");
 }
 
 #[test]
-fn a_change_of_lanes_that_cannot_begin_is_given_up() {
+fn pending_reshard_can_be_canceled() {
     let mut queue = memory(10);
     let source = Source::new(1);
     let now = Instant::now();
@@ -186,7 +190,7 @@ fn a_change_of_lanes_that_cannot_begin_is_given_up() {
 }
 
 #[test]
-fn a_closed_queue_refuses_and_everything_in_it_is_due() {
+fn closed_queue_rejects_new_batches_and_flushes() {
     let mut queue = memory(10);
     let source = Source::new(1);
     let now = Instant::now();
@@ -195,13 +199,13 @@ fn a_closed_queue_refuses_and_everything_in_it_is_due() {
     queue.enqueue(source.batch(2, 2), now).unwrap();
     assert!(!queue.close().idle);
     assert_eq!(queue.step(0, now), Step::Send);
-    assert_eq!(lane(&mut queue, 0), [1, 2], "nothing is held back at the end");
+    assert_eq!(lane(&mut queue, 0), [1, 2], "closing releases all holds");
     assert_eq!(queue.enqueue(source.batch(1, 3), now), Err(Refused::Closed));
     assert!(queue.complete(0, 2, 0, now).idle);
 }
 
 #[test]
-fn only_what_is_not_acknowledged_in_time_is_written() {
+fn only_batches_unacknowledged_after_spill_delay_are_written() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
     let source = Source::new(10);
@@ -214,12 +218,12 @@ fn only_what_is_not_acknowledged_in_time_is_written() {
     assert_eq!(queue.next_write(now), Some(now + SPILL / 2 + SPILL));
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now + SPILL);
-    assert_eq!(queue.take_acknowledged(), [101], "the other one never saw the disk");
+    assert_eq!(queue.take_acknowledged(), [101], "the second batch was never written");
     assert_eq!(queue.next_write(now), None);
 }
 
 #[test]
-fn batches_that_come_close_together_are_written_at_the_time_of_the_first() {
+fn batches_within_spill_window_are_written_together() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
     for (time, after) in [(1, Duration::ZERO), (2, SPILL / 5), (3, SPILL / 4)] {
@@ -230,7 +234,7 @@ fn batches_that_come_close_together_are_written_at_the_time_of_the_first() {
 }
 
 #[test]
-fn what_its_source_keeps_is_written_only_after_it_could_have_been_sent() {
+fn retained_batch_is_written_only_after_send_deadline() {
     let (now, source) = (Instant::now(), Source::new(10));
     let waiting = |deadline| {
         let mut queue = Queue::new(Limits { deadline, ..limits(100, 100, true) }, 1, 100);
@@ -240,25 +244,33 @@ fn what_its_source_keeps_is_written_only_after_it_could_have_been_sent() {
     };
     assert_eq!(waiting(MAX_GRACE).next_write(now), Some(now + MAX_GRACE + SPILL));
     assert_eq!(stamps(&write(&mut waiting(MAX_GRACE), now + MAX_GRACE + SPILL, &mut 0)), [1]);
-    assert_eq!(waiting(DEADLINE).next_write(now), Some(now + SPILL), "that would be too late");
+    assert_eq!(
+        waiting(DEADLINE).next_write(now),
+        Some(now + SPILL),
+        "a long deadline disables the grace period"
+    );
 
     let mut queue = waiting(MAX_GRACE);
     assert!(queue.flush().spool);
-    assert_eq!(queue.next_write(now), Some(now + SPILL), "its source waits now");
+    assert_eq!(queue.next_write(now), Some(now + SPILL), "a flush ends the grace period");
 
     let mut queue = waiting(MAX_GRACE);
     assert!(queue.enqueue(source.batch(1, 2), now).unwrap().spool);
-    assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2], "it holds up no other");
+    assert_eq!(
+        stamps(&write(&mut queue, now + SPILL, &mut 0)),
+        [1, 2],
+        "the grace period does not delay other batches"
+    );
 }
 
 #[test]
-fn who_sleeps_without_a_time_is_woken_by_the_next_batch_and_by_acknowledgements() {
+fn sleeping_spool_is_woken_by_enqueue_and_acknowledgment() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
     let source = Source::new(10);
     assert_eq!(queue.next_write(now), None);
     assert!(queue.enqueue(source.batch(1, 1), now).unwrap().spool);
-    assert!(!queue.enqueue(source.batch(1, 2), now).unwrap().spool, "once is enough");
+    assert!(!queue.enqueue(source.batch(1, 2), now).unwrap().spool, "the spool is woken only once");
     write(&mut queue, now + SPILL, &mut 0);
     queue.settle(false, now);
     assert_eq!(queue.next_write(now), None);
@@ -267,7 +279,7 @@ fn who_sleeps_without_a_time_is_woken_by_the_next_batch_and_by_acknowledgements(
 }
 
 #[test]
-fn a_batch_acknowledged_while_it_is_being_written_is_acknowledged_on_disk_too() {
+fn batch_acknowledged_during_write_is_acknowledged_on_disk() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
     let source = Source::new(10);
@@ -280,26 +292,26 @@ fn a_batch_acknowledged_while_it_is_being_written_is_acknowledged_on_disk_too() 
 }
 
 #[test]
-fn when_the_front_is_full_batches_go_over_the_disk_and_come_back_in_order() {
+fn front_overflow_spills_to_disk_and_replays_in_order() {
     let now = Instant::now();
     let mut queue = with_disk(2, now);
     let source = Source::new(10);
     for at in 1..=4 {
         let wake = queue.enqueue(source.batch(1, at), now).unwrap();
-        assert_eq!(wake.spool, at > 2, "the back is for the disk at once");
+        assert_eq!(wake.spool, at > 2, "batches in the back are written immediately");
     }
     assert_eq!(lane(&mut queue, 0), [1, 2]);
     let mut record = 0;
     assert_eq!(
         stamps(&write(&mut queue, now, &mut record)),
         [1, 2, 3, 4],
-        "the front first, for it is older"
+        "the front is older and is written first"
     );
     queue.settle(true, now);
     queue.enqueue(source.batch(1, 5), now).unwrap();
-    assert_eq!(queue.step(0, now), Step::Send, "a backlog waits for nothing");
+    assert_eq!(queue.step(0, now), Step::Send, "a backlog is sent immediately");
     queue.peek(0, 1);
-    assert!(queue.complete(0, 2, 0, now).spool, "to read");
+    assert!(queue.complete(0, 2, 0, now).spool, "the spool must be woken to read");
     assert!(lane(&mut queue, 0).is_empty(), "5 must not overtake what is on disk");
     assert!(queue.room() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
 
@@ -307,7 +319,7 @@ fn when_the_front_is_full_batches_go_over_the_disk_and_come_back_in_order() {
     queue.settle(false, now);
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
-    assert_eq!(lane(&mut queue, 0), [5], "straight from memory, as the disk has nothing older");
+    assert_eq!(lane(&mut queue, 0), [5], "5 moves up from memory because the disk has no older data");
     queue.complete(0, 1, 0, now);
     assert_eq!(queue.take_acknowledged(), [1, 2, 3, 4]);
     assert!(queue.is_empty());
@@ -315,7 +327,7 @@ fn when_the_front_is_full_batches_go_over_the_disk_and_come_back_in_order() {
 }
 
 #[test]
-fn while_the_receiver_takes_nothing_little_stays_in_memory() {
+fn front_limit_shrinks_while_requests_fail() {
     let now = Instant::now();
     let source = Source::new(10);
     let small = limits(2, 100, true).front;
@@ -326,20 +338,20 @@ fn while_the_receiver_takes_nothing_little_stays_in_memory() {
     }
     queue.note_failing();
     queue.enqueue(source.batch(1, 4), now).unwrap();
-    assert_eq!(lane(&mut queue, 0), [1, 2, 3], "what is there stays");
+    assert_eq!(lane(&mut queue, 0), [1, 2, 3], "batches already in the front stay there");
     let written = queue.begin_write(now, false, usize::MAX);
     assert_eq!(stamps(&written), [1, 2, 3, 4]);
     queue.written(written.into_iter().zip(0..));
     queue.settle(true, now);
     assert_eq!(queue.room(), 0, "nothing is read back");
     queue.complete(0, 2, 0, now);
-    assert_eq!(queue.room(), 9 * (small / 2), "it takes something again");
+    assert_eq!(queue.room(), 9 * (small / 2), "the full limit applies again after a success");
     queue.note_failing();
     assert_eq!(queue.room(), small / 2);
 }
 
 #[test]
-fn what_one_lane_can_t_get_rid_of_does_not_stop_the_others() {
+fn failing_lane_does_not_block_other_lanes() {
     let now = Instant::now();
     let source = Source::new(10);
     let small = limits(1, 100, true).front;
@@ -356,7 +368,7 @@ fn what_one_lane_can_t_get_rid_of_does_not_stop_the_others() {
 }
 
 #[test]
-fn a_small_batch_does_not_overtake_a_large_one_that_found_no_room() {
+fn small_batch_does_not_overtake_overflowed_large_batch() {
     let now = Instant::now();
     let mut queue = with_disk(2, now);
     let small = Source::new(10);
@@ -366,13 +378,13 @@ fn a_small_batch_does_not_overtake_a_large_one_that_found_no_room() {
     queue.enqueue(small.batch(1, 3), now).unwrap();
     assert_eq!(lane(&mut queue, 0), [1]);
     queue.complete(0, 1, 0, now);
-    assert_eq!(lane(&mut queue, 0), [2], "though it is larger than the front: nothing else is there");
+    assert_eq!(lane(&mut queue, 0), [2], "an empty front accepts an oversized batch");
     queue.complete(0, 1, 0, now);
     assert_eq!(lane(&mut queue, 0), [3]);
 }
 
 #[test]
-fn while_the_disk_fails_batches_stay_in_memory_up_to_the_limit_and_go_on_in_order() {
+fn disk_failure_keeps_batches_in_memory_and_in_order() {
     let now = Instant::now();
     let source = Source::new(10);
     let mut queue = Queue::new(limits(1, 3, true), 1, 100);
@@ -393,7 +405,7 @@ fn while_the_disk_fails_batches_stay_in_memory_up_to_the_limit_and_go_on_in_orde
 }
 
 #[test]
-fn with_a_disk_nothing_new_is_sent_before_what_an_earlier_process_left() {
+fn backlog_of_previous_process_is_sent_first() {
     let now = Instant::now();
     let mut queue = Queue::new(limits(10, 100, true), 1, 100);
     let source = Source::new(10);
@@ -407,18 +419,18 @@ fn with_a_disk_nothing_new_is_sent_before_what_an_earlier_process_left() {
 }
 
 #[test]
-fn what_is_written_at_once_is_bounded() {
+fn write_size_is_bounded() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
     let source = Source::new(10);
     (1..=5).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     let two = 2 * (OVERHEAD + 80);
     assert_eq!(stamps(&queue.begin_write(now, true, two)), [1, 2]);
-    assert_eq!(queue.begin_write(now, true, 1).len(), 1, "one at least");
+    assert_eq!(queue.begin_write(now, true, 1).len(), 1, "at least one batch is written");
 }
 
 #[test]
-fn a_lane_waits_for_more_rows_if_write_relabelling_drops_most() {
+fn lane_waits_for_more_rows_when_relabeling_drops_rows() {
     let mut queue = memory(1000);
     let source = Source::new(10);
     let now = Instant::now();
@@ -428,5 +440,5 @@ fn a_lane_waits_for_more_rows_if_write_relabelling_drops_most() {
     (0..3).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     assert_eq!(queue.step(0, now), Step::Send);
     (0..100).for_each(|_| queue.note_kept(0, 100));
-    assert_eq!(queue.ready_rows, 1600, "but not for ever more");
+    assert_eq!(queue.ready_rows, 1600, "the row threshold is capped");
 }

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_that_keeps_up_stays_alone() {
+    fn single_shard_that_keeps_up_is_not_scaled() {
         let mut sizing = Sizing::new(1, 50);
         for _ in 0..100 {
             assert_eq!(sizing.look(1, seen(10_000.0, 10_000.0, 9, 0.0)), Advice { desired: 1, change: None });
@@ -98,27 +98,27 @@ mod tests {
     }
 
     #[test]
-    fn more_coming_than_one_can_send_asks_for_as_many_as_it_takes() {
+    fn shard_count_scales_to_incoming_rate() {
         // A shard sends 1,000 per second, and 5,000 arrive.
         let advice = Sizing::new(1, 50).look(1, seen(50_000.0, 10_000.0, 10, 0.0));
         assert_eq!(advice, Advice { desired: 5, change: Some(5) });
     }
 
     #[test]
-    fn what_waits_adds_to_what_comes() {
+    fn backlog_increases_desired_shards() {
         // 900 arrive per second, a shard sends 1,000, and the backlog takes two minutes to send.
         let advice = Sizing::new(1, 50).look(1, seen(9000.0, 10_000.0, 10, 120_000.0));
         assert_eq!(advice, Advice { desired: 3, change: Some(3) });
     }
 
     #[test]
-    fn the_number_stays_within_its_bounds() {
+    fn shard_count_stays_within_bounds() {
         assert_eq!(Sizing::new(1, 8).look(1, seen(1e9, 1000.0, 10, 1e9)).change, Some(8));
         assert_eq!(Sizing::new(3, 8).look(8, seen(10.0, 10.0, 0, 0.0)).change, Some(3));
     }
 
     #[test]
-    fn small_differences_and_failures_change_nothing() {
+    fn small_deviations_and_failures_keep_shard_count() {
         assert_eq!(
             Sizing::new(1, 50).look(10, seen(122_000.0, 100_000.0, 100, 0.0)),
             Advice { desired: 13, change: None }

@@ -33,7 +33,7 @@ fn failing_for(tenant: &'static str, status: u16) -> impl FnMut(&Items) -> Respo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rejected_request_is_split_until_only_the_invalid_row_is_dropped() {
+async fn rejected_request_is_split_until_only_invalid_row_is_dropped() {
     let rig = Rig::start(|_| {}, failing_on(1234, 400));
     (0..20).for_each(|payload| rig.send(Items::new("", payload * 100..(payload + 1) * 100)));
     sleep(SECOND).await;
@@ -43,7 +43,7 @@ async fn a_rejected_request_is_split_until_only_the_invalid_row_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_search_for_invalid_rows_is_bounded_and_spares_other_payloads() {
+async fn invalid_row_search_is_bounded_and_spares_other_payloads() {
     let rig = Rig::start(|_| {}, |request| respond(if request.ids[0] < 1000 { 400 } else { 200 }));
     [0..1000, 1000..1010].into_iter().for_each(|ids| rig.send(Items::new("", ids)));
     sleep(SECOND).await;
@@ -52,7 +52,7 @@ async fn the_search_for_invalid_rows_is_bounded_and_spares_other_payloads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_size_limit_without_a_known_text_is_found_by_probing() {
+async fn unrecognized_size_limit_is_found_by_probing() {
     let rig = Rig::start(|_| {}, |request| respond(if request.ids.len() > 300 { 429 } else { 200 }));
     rig.send(Items::new("", 0..1000));
     sleep(10 * MINUTE).await;
@@ -61,7 +61,7 @@ async fn a_size_limit_without_a_known_text_is_found_by_probing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_row_that_always_fails_is_isolated_and_delivered_when_it_stops_failing() {
+async fn failing_row_is_isolated_and_delivered_after_recovery() {
     for status in [0, 403, 429, 500, 503] {
         let rig = Rig::start(|_| {}, failing_on(0, status));
         rig.send(Items::new("", 0..500));
@@ -77,7 +77,7 @@ async fn a_row_that_always_fails_is_isolated_and_delivered_when_it_stops_failing
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_series_that_fails_in_every_scrape_causes_no_lag_and_no_reordering() {
+async fn series_failing_in_every_scrape_causes_no_lag_or_reordering() {
     // In the last row, no probe is left in the same scrape.
     for row in [0, 7, 99] {
         let is_invalid = move |id: &u32| id % 100 == row;
@@ -95,7 +95,7 @@ async fn a_series_that_fails_in_every_scrape_causes_no_lag_and_no_reordering() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_with_mostly_invalid_series_still_delivers_the_valid_ones() {
+async fn mostly_invalid_target_still_delivers_valid_series() {
     let is_invalid = |id: &u32| id % 10 >= 2;
     let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 });
     let rig = Rig::start(|_| {}, script);
@@ -123,7 +123,7 @@ async fn isolated_rows_expire_only_while_other_data_is_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_fails_at_random_gets_every_scrape_in_order() {
+async fn flaky_receiver_gets_every_scrape_in_order() {
     for (seed, failure_rate) in (0..).zip([0.3, 0.5, 0.7, 0.9]) {
         let mut random = StdRng::seed_from_u64(seed);
         let rig = Rig::start(
@@ -140,7 +140,7 @@ async fn a_receiver_that_fails_at_random_gets_every_scrape_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_drops_isolates_and_reorders_nothing() {
+async fn outage_causes_no_drops_isolation_or_reordering() {
     for status in [0, 401, 429, 500, 503] {
         let rig = Rig::start(|_| {}, move |_| respond(status));
         (0..10).for_each(|payload| rig.send(Items::new("", payload * 10..(payload + 1) * 10)));
@@ -152,7 +152,7 @@ async fn an_outage_drops_isolates_and_reorders_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn retry_after_applies_to_probes_and_to_a_new_partition() {
+async fn retry_after_applies_to_probes_and_new_partitions() {
     for tenant in ["", "a"] {
         let rig = Rig::start(|_| {}, |_| Response { retry_after: Some(MINUTE), ..respond(429) });
         rig.send(Items::new(tenant, 0..10));
@@ -162,7 +162,7 @@ async fn retry_after_applies_to_probes_and_to_a_new_partition() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_retry_limit_counts_attempts_in_both_queues() {
+async fn retry_limit_counts_attempts_across_queues() {
     let rig = Rig::start(|config| config.queue.retry_limit = RetryLimit::of_retries(2), |_| respond(503));
     rig.send(Items::new("a", 0..1));
     sleep(MINUTE).await;
@@ -170,7 +170,7 @@ async fn the_retry_limit_counts_attempts_in_both_queues() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failing_tenant_keeps_its_order_across_a_restart_and_delays_no_other() {
+async fn failing_tenant_keeps_order_across_restart_without_blocking() {
     // The empty name stands for data without a tenant.
     for failing in ["a", ""] {
         let rig = Rig::start(|config| config.queue.min_backoff = 5 * SECOND, failing_for(failing, 401));
@@ -191,7 +191,7 @@ async fn a_failing_tenant_keeps_its_order_across_a_restart_and_delays_no_other()
 }
 
 #[tokio::test(start_paused = true)]
-async fn failing_tenants_beyond_the_limit_of_partitions_block_no_other() {
+async fn tenants_beyond_partition_limit_do_not_block_others() {
     let rig = Rig::start(|_| {}, |request| respond(if request.tenant == "good" { 200 } else { 401 }));
     let tenants = MAX_TENANTS as u32 + 5;
     (0..tenants).for_each(|id| rig.send(Items::new(&id.to_string(), id..id + 1)));
@@ -204,7 +204,7 @@ async fn failing_tenants_beyond_the_limit_of_partitions_block_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_is_dropped_after_a_day_of_denials_but_never_for_its_rate() {
+async fn tenant_data_is_dropped_after_a_day_of_401_but_not_429() {
     for (status, dropped) in [(401, vec![0]), (429, vec![])] {
         let rig = Rig::start(|config| config.queue.max_backoff = MINUTE, failing_for("a", status));
         rig.send(Items::new("a", 0..1));
@@ -236,14 +236,14 @@ fn small_disk(config: &mut crate::Config) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_partition_applies_backpressure_in_an_outage() {
+async fn full_partition_applies_backpressure_during_outage() {
     let rig = Rig::start(small_disk, |_| respond(503));
     assert!(!flood(&rig).await);
     assert_eq!(rig.counters().disk_full.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_denial_before_an_outage_does_not_disable_backpressure() {
+async fn denial_before_outage_does_not_disable_backpressure() {
     let rig = Rig::start(small_disk, |_| respond(401));
     rig.send(Items::new("a", 0..1));
     sleep(SECOND).await;
@@ -253,7 +253,7 @@ async fn a_denial_before_an_outage_does_not_disable_backpressure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_does_not_count_toward_the_day_of_denials() {
+async fn outage_does_not_count_toward_denial_retention() {
     let rig = Rig::start(|config| config.queue.max_backoff = MINUTE, |_| respond(503));
     rig.send(Items::new("a", 0..1));
     sleep(25 * HOUR).await;
@@ -264,7 +264,7 @@ async fn an_outage_does_not_count_toward_the_day_of_denials() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_partition_drops_its_own_data_while_other_tenants_are_served() {
+async fn full_partition_drops_own_data_while_others_are_served() {
     let rig = Rig::start(small_disk, failing_for("a", 429));
     rig.send(Items::new("a", 0..1));
     rig.send(Items::new("b", 1..2));
@@ -278,7 +278,7 @@ async fn a_full_partition_drops_its_own_data_while_other_tenants_are_served() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_cannot_be_built_is_not_attributed_to_the_receiver() {
+async fn unbuildable_request_is_not_attributed_to_receiver() {
     let rig = Rig::start(|_| {}, |_| Response::new(Outcome::Unsendable, 500, "invalid tenant".to_owned()));
     rig.send(Items::new("a\nb", 0..10));
     sleep(SECOND).await;
@@ -287,7 +287,7 @@ async fn a_request_that_cannot_be_built_is_not_attributed_to_the_receiver() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unlimited_number_of_shards_works() {
+async fn unlimited_max_shards_is_supported() {
     let rig = Rig::start(|config| config.queue.max_shards = usize::MAX, |_| respond(200));
     rig.send(Items::new("", 0..1));
     sleep(SECOND).await;
@@ -295,7 +295,7 @@ async fn an_unlimited_number_of_shards_works() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_in_a_shard_shows_in_the_status() {
+async fn shard_panic_is_reported_in_status() {
     let rig = Rig::start(|_| {}, |_| panic!("the protocol has a bug"));
     rig.send(Items::new("", 0..1));
     sleep(SECOND).await;

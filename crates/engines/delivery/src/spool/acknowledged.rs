@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_set_grows_from_below_as_gaps_close() {
+    fn watermark_advances_as_gaps_close() {
         let mut set = Acknowledged::default();
         set.insert(2, 4);
         set.insert(6, 7);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_an_error_and_a_missing_one_an_empty_set() {
+    fn corrupt_file_is_an_error_and_missing_file_is_empty() {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(Acknowledged::load(directory.path()).unwrap(), Acknowledged::default());
         let mut set = Acknowledged::default();
@@ -155,7 +155,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_holds_what_was_inserted(ranges in prop::collection::vec((0_u64..100, 0_u64..10), 0..40)) {
+        fn set_contains_exactly_the_inserted_ranges(ranges in prop::collection::vec((0_u64..100, 0_u64..10), 0..40)) {
             let mut set = Acknowledged::default();
             let mut model = BTreeSet::new();
             for (start, len) in ranges {

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_corrupt_or_truncated_checkpoint_is_rejected() {
+    fn corrupt_or_truncated_checkpoint_is_rejected() {
         let checkpoint = Checkpoint { next: 7, rows: 700 };
         let good = checkpoint.encode();
         assert_eq!(Checkpoint::decode(&good), Some(checkpoint));

@@ -28,9 +28,10 @@ impl Directory {
         files::create_private_directory(path)?;
         let lock = File::create(&path.join(LOCK))?;
         lock.inner()?.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => {
-                io::Error::new(io::ErrorKind::ResourceBusy, "another process or endpoint uses it")
-            }
+            TryLockError::WouldBlock => io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "the directory is locked by another process or endpoint",
+            ),
             TryLockError::Error(error) => error,
         })?;
         let identity = identity(&lock.inner()?.metadata()?);
@@ -67,7 +68,7 @@ impl Directory {
         let paths = segments.iter().map(|segment| &segment.path).chain(&others).chain([&self.path]);
         let errors: Vec<io::Error> = paths.filter_map(|path| files::make_private(path).err()).collect();
         if let Some(error) = errors.first() {
-            warn!(directory = %self.path.display(), %error, "cannot restrict a disk queue to its owner");
+            warn!(directory = %self.path.display(), %error, "failed to restrict disk queue permissions to the owner");
         }
     }
 

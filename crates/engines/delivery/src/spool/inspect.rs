@@ -77,7 +77,7 @@ pub enum Cause {
     #[error("{0} items are missing: this file was truncated or the next one was deleted")]
     Missing(u64),
     /// The file of acknowledgements is corrupt.
-    #[error("corrupt acknowledgements: delivered items that are still on disk will be sent again")]
+    #[error("corrupt acknowledgments: delivered items that are still on disk will be sent again")]
     Acknowledgements,
     /// Reading failed. The data may be intact.
     #[error("cannot read: {0}")]
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn unacknowledged_records_are_counted_in_the_queue_and_its_partitions() {
+    fn unacknowledged_records_are_counted_across_partitions() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = append(directory.path(), &[100, 300, 400]);
         log.acknowledge(&[0]);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_is_reported_with_the_range_of_its_record() {
+    fn flipped_bit_is_reported_with_record_range() {
         let directory = tempfile::tempdir().unwrap();
         append(directory.path(), &[1, 2, 3]);
         let (path, record) = first_file(directory.path(), 3);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn the_checkpoint_reveals_a_truncation_of_the_newest_file_between_records() {
+    fn checkpoint_detects_truncation_at_record_boundary() {
         let directory = tempfile::tempdir().unwrap();
         append(directory.path(), &[1, 2]).save().unwrap();
         let (path, record) = first_file(directory.path(), 2);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_acknowledgements_and_unreadable_files_are_reported() {
+    fn corrupt_acknowledgments_and_unreadable_files_are_reported() {
         let directory = tempfile::tempdir().unwrap();
         append(directory.path(), &[1]);
         fs::write(directory.path().join("acknowledged"), "garbage").unwrap();

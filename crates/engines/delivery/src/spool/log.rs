@@ -118,7 +118,7 @@ impl<P: Payload> Log<P> {
         self.account.set_stored(self.bytes());
         self.acknowledged = Acknowledged::load(self.directory.path()).or_else(|error| match error.kind() {
             io::ErrorKind::InvalidData => {
-                warn!(directory = %self.directory.path().display(), "what the receiver acknowledged is unknown: all that is on disk is sent again");
+                warn!(directory = %self.directory.path().display(), "acknowledgment file is corrupt; resending all data on disk");
                 Ok(Acknowledged::default())
             }
             _ => Err(error),

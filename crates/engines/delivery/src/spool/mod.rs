@@ -176,8 +176,8 @@ impl<P: Payload> Spool<P> {
                         remote_name = &*self.endpoint.name,
                         url = &*self.endpoint.url,
                         at_most = samples,
-                        "sending the {} that were left on disk",
-                        P::ROWS
+                        unit = P::ROWS,
+                        "replaying the backlog from disk"
                     );
                 }
                 self.show();

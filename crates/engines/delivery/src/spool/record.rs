@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn records_come_back_in_order() {
+    fn records_round_trip_in_order() {
         let large = vec![7; 3 * WINDOW];
         assert_eq!(
             read(&records(&[b"one", b"", &large, b"two"])),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_byte_anywhere_costs_its_record_alone() {
+    fn corrupt_byte_loses_only_its_record() {
         let good = records(&[b"first", b"second", b"third"]);
         let second = 12 + 5..2 * 12 + 5 + 6;
         for at in second {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_ends_in_the_middle_of_a_record_gives_what_is_whole() {
+    fn truncated_file_yields_complete_records() {
         let good = records(&[b"first", b"second"]);
         for len in 17..good.len() {
             let expected = if len == 17 { 0 } else { 1 };
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_in_damage_and_across_windows_do_not_confuse() {
+    fn resync_handles_false_markers_and_window_boundaries() {
         let mut bytes = MARK.repeat(50);
         bytes.resize(WINDOW - 1, 0x55); // the next marker spans the end of the first window
         bytes.extend(records(&[b"found"]));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_beyond_the_end_is_damage_and_allocates_nothing() {
+    fn length_beyond_end_is_corruption_and_allocates_nothing() {
         let mut bytes = records(&[b"x", b"y"]);
         bytes[4..8].copy_from_slice(&u32::MAX.to_le_bytes());
         assert_eq!(read(&bytes), (vec![b"y".to_vec()], 1));

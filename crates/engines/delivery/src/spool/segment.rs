@@ -220,7 +220,7 @@ mod tests {
     use crate::testing::Rows;
 
     #[test]
-    fn a_segment_is_known_by_its_name() {
+    fn segment_is_parsed_from_its_file_name() {
         let segment = Segment::<Rows>::new(Path::new("/x"), 42, 1_000_000);
         let found = Segment::<Rows>::found(segment.path.clone(), 7).unwrap();
         assert_eq!((found.first, found.rows_before, found.bytes), (42, 1_000_000, 7));

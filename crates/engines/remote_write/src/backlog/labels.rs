@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_get_the_labels_that_they_do_not_have_and_stay_in_order() {
+    fn missing_external_labels_are_added_in_sorted_order() {
         let mut builder = LayoutBuilder::default();
         builder.push([("__name__", "a"), ("job", "own")].into_iter()).unwrap();
         builder.push([("__name__", "b")].into_iter()).unwrap();

@@ -128,7 +128,7 @@ impl Backlog {
             samples,
             on_disk = shipped.left,
             lost = self.drained.lost,
-            "gave what the receiver had not acknowledged to other nodes"
+            "transferred the undelivered backlog to other nodes"
         );
         shipped
     }
@@ -144,7 +144,7 @@ impl Backlog {
             Some(Ok(left)) => left,
             Some(Err(error)) => {
                 let Endpoint { name, url, .. } = &*self.endpoint;
-                warn!(remote_name = &**name, url = &**url, %error, "what is left on disk can't be read and is not given to other nodes");
+                warn!(remote_name = &**name, url = &**url, %error, "failed to read the backlog on disk; it is not transferred to other nodes");
                 return 0;
             }
             None => return 0,
@@ -196,7 +196,7 @@ impl Backlog {
             self.note(records).await;
             if let Some(error) = failure {
                 let Endpoint { name, url, .. } = &*self.endpoint;
-                warn!(remote_name = &**name, url = &**url, %node, error, "a node does not take over what is left to send");
+                warn!(remote_name = &**name, url = &**url, %node, error, "failed to transfer the backlog to a node");
                 failed.insert(node);
             }
         }
@@ -211,7 +211,8 @@ impl Backlog {
         });
         if let Some(Err(error)) = saved.await {
             let Endpoint { name, url, .. } = &*self.endpoint;
-            warn!(remote_name = &**name, url = &**url, %error, "can't write down what other nodes have taken: a start with this folder sends it again");
+            warn!(remote_name = &**name, url = &**url, %error, "failed to save acknowledgments for the transferred backlog; a restart with this \
+                 directory will resend it");
         }
     }
 
@@ -262,7 +263,7 @@ impl Gift {
                     samples,
                     bytes = frame.len(),
                     limit = MAX_FRAME_BYTES,
-                    "a batch is too large to be given to another node and stays on disk"
+                    "batch is too large to transfer to another node; it stays on disk"
                 );
                 continue;
             }
@@ -290,7 +291,7 @@ async fn ship(successors: &impl Successors, node: &str, frame: Bytes, until: Ins
             Ok(Ok(())) => return Ok(()),
             Ok(Err(NotTaken::Refused(reason))) => return Err(reason),
             Ok(Err(NotTaken::Later(reason))) => reason,
-            Err(_) => "it has not answered".to_owned(),
+            Err(_) => "the request timed out".to_owned(),
         };
         if Instant::now() + PAUSE >= patience {
             return Err(reason);

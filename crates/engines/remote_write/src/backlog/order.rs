@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_order_goes_in_one_pass_and_what_was_given_later_goes_before_what_was_held() {
+    fn out_of_order_batches_are_shipped_in_later_passes() {
         assert_eq!(sent(&[(1, 1), (2, 1), (1, 2)]), [(1, 1), (2, 1), (1, 2)]);
         // An old batch, a held batch, adopted batches and a new batch.
         let log = [(1, 1), (1, 10), (2, 5), (1, 4), (1, 5), (1, 11)];
@@ -74,7 +74,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_goes_once_and_in_order(log in prop::collection::vec((0_u64..3, 0_i64..12), 0..30)) {
+        fn every_batch_is_shipped_once_in_time_order(log in prop::collection::vec((0_u64..3, 0_i64..12), 0..30)) {
             let sent = sent(&log);
             let mut expected = log.clone();
             let mut got = sent.clone();

@@ -72,7 +72,7 @@ fn damage(directory: &TempDir, at: impl Fn(&[u8]) -> usize) {
 }
 
 #[test]
-fn what_stays_in_memory_is_not_read_and_what_does_not_comes_back_as_it_was() {
+fn only_batches_not_in_memory_are_read_back() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 700);
     let mut log = open(directory.path(), LARGE);
@@ -91,7 +91,7 @@ fn what_stays_in_memory_is_not_read_and_what_does_not_comes_back_as_it_was() {
     );
     assert!(
         Arc::ptr_eq(&back.1.0.layout.chunks()[1], &layout.chunks()[1]),
-        "a chunk that lives is not read again"
+        "a chunk that is still in memory is reused"
     );
     assert_eq!((log.is_behind(), log.unread_samples()), (false, 0));
     append(&mut log, &batch(&layout, 3), true);
@@ -100,7 +100,7 @@ fn what_stays_in_memory_is_not_read_and_what_does_not_comes_back_as_it_was() {
 }
 
 #[test]
-fn reading_stops_at_the_wanted_size_and_goes_on_there() {
+fn read_stops_at_size_limit_and_resumes() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -110,7 +110,7 @@ fn reading_stops_at_the_wanted_size_and_goes_on_there() {
 }
 
 #[test]
-fn after_a_restart_what_was_not_acknowledged_is_read_in_order() {
+fn unacknowledged_batches_are_read_in_order_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -124,14 +124,14 @@ fn after_a_restart_what_was_not_acknowledged_is_read_in_order() {
     assert!(log.is_behind());
     assert_eq!(read(&mut log), [(1, 1), (3, 3), (5, 5)]);
     let again = self::layout("b", 10);
-    assert_eq!(append(&mut log, &batch(&again, 6), false), 6, "numbers go on");
+    assert_eq!(append(&mut log, &batch(&again, 6), false), 6, "record numbers continue after a restart");
     assert_eq!(read(&mut log), [(6, 6)]);
     log.acknowledge(&[1, 3, 5, 6]);
     log.save().unwrap();
     drop(log);
     let log = open(directory.path(), LARGE);
     assert!(!log.is_behind());
-    assert!(segments(&directory).is_empty(), "nothing is needed any more");
+    assert!(segments(&directory).is_empty(), "all segments are acknowledged and removed");
     drop(log);
     let mut log = open(directory.path(), LARGE);
     append(&mut log, &batch(&again, 7), true);
@@ -139,12 +139,12 @@ fn after_a_restart_what_was_not_acknowledged_is_read_in_order() {
     assert_eq!(
         read(&mut open(directory.path(), LARGE)),
         [(7, 7)],
-        "old acknowledgements don't hit new records"
+        "old acknowledgments do not apply to new records"
     );
 }
 
 #[test]
-fn acknowledgements_that_were_not_saved_are_only_sent_again() {
+fn unsaved_acknowledgments_cause_only_resends() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -157,7 +157,7 @@ fn acknowledgements_that_were_not_saved_are_only_sent_again() {
 }
 
 #[test]
-fn if_it_is_unknown_what_was_acknowledged_all_is_sent_again() {
+fn corrupt_acknowledgment_file_resends_everything() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -170,7 +170,7 @@ fn if_it_is_unknown_what_was_acknowledged_all_is_sent_again() {
 }
 
 #[test]
-fn a_corrupt_batch_is_skipped_and_counted_and_does_not_block_what_follows() {
+fn corrupt_batch_is_skipped_and_counted() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -185,11 +185,11 @@ fn a_corrupt_batch_is_skipped_and_counted_and_does_not_block_what_follows() {
     assert_eq!((losses.corrupt_records, losses.dropped), (1, 0));
     log.acknowledge(&left);
     append(&mut log, &batch(&layout, 9), false);
-    assert_eq!(segments(&directory).len(), 1, "the damaged segment is done with");
+    assert_eq!(segments(&directory).len(), 1, "the damaged segment is removed");
 }
 
 #[test]
-fn samples_of_records_that_are_gone_are_counted_once_the_segment_ends() {
+fn lost_samples_are_counted_at_segment_end() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), 8 << 10); // segments of 1 KiB
@@ -207,7 +207,7 @@ fn samples_of_records_that_are_gone_are_counted_once_the_segment_ends() {
 }
 
 #[test]
-fn a_corrupt_chunk_costs_only_the_batch_that_follows_it() {
+fn corrupt_chunk_loses_only_the_next_batch() {
     let directory = tempfile::tempdir().unwrap();
     let first = layout("first", 10);
     let second = layout("second", 10);
@@ -242,7 +242,7 @@ fn lost_to(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
 }
 
 #[test]
-fn no_flipped_bit_costs_more_than_one_batch() {
+fn flipped_bit_loses_at_most_one_batch() {
     for percent in 0..100 {
         let lost = lost_to(6, |bytes| {
             let at = bytes.len() * percent / 100;
@@ -253,12 +253,12 @@ fn no_flipped_bit_costs_more_than_one_batch() {
 }
 
 #[test]
-fn labels_are_repeated_after_corruption_that_spans_their_first_copies() {
+fn labels_are_repeated_after_their_first_copies_are_corrupt() {
     assert_eq!(lost_to(200, |bytes| bytes[..4096].fill(0)), (128, 1280));
 }
 
 #[test]
-fn a_segment_that_was_cut_short_by_a_crash_gives_what_is_whole() {
+fn segment_truncated_by_crash_yields_complete_records() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -271,17 +271,17 @@ fn a_segment_that_was_cut_short_by_a_crash_gives_what_is_whole() {
     let mut losses = Losses::default();
     log.recover(&mut losses).unwrap();
     assert_eq!(losses.corrupt_records, 1);
-    assert_eq!(append(&mut log, &batch(&layout, 7), false), 2, "the lost record's number is free");
+    assert_eq!(append(&mut log, &batch(&layout, 7), false), 2, "the lost record's number is reused");
     assert_eq!(read(&mut log), [(0, 0), (1, 1), (2, 7)]);
 }
 
 #[test]
-fn segments_are_self_contained_and_go_when_they_are_acknowledged() {
+fn segments_are_self_contained_and_removed_when_acknowledged() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 100);
     let mut log = open(directory.path(), 32 << 10); // segments of 4 KiB: a few batches each
     let records: Vec<u64> = (0..20).map(|at| append(&mut log, &batch(&layout, at), true)).collect();
-    assert_eq!(segments(&directory).len(), 7, "each has three");
+    assert_eq!(segments(&directory).len(), 7, "each segment holds three batches");
     log.acknowledge(&records[..10]);
     assert_eq!(segments(&directory).len(), 4);
     log.save().unwrap();
@@ -291,7 +291,7 @@ fn segments_are_self_contained_and_go_when_they_are_acknowledged() {
 }
 
 #[test]
-fn the_size_limit_drops_the_oldest_samples_and_counts_them() {
+fn size_limit_drops_and_counts_oldest_samples() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 100);
     let mut log = open(directory.path(), 16 << 10);
@@ -307,7 +307,7 @@ fn the_size_limit_drops_the_oldest_samples_and_counts_them() {
 }
 
 #[test]
-fn a_batch_larger_than_the_limit_is_lost_and_counted() {
+fn batch_larger_than_limit_is_dropped_and_counted() {
     let directory = tempfile::tempdir().unwrap();
     let small = layout("a", 1);
     let large = layout("b", 5000);
@@ -322,7 +322,7 @@ fn a_batch_larger_than_the_limit_is_lost_and_counted() {
 }
 
 #[test]
-fn what_fails_to_be_written_can_be_written_later() {
+fn failed_write_can_be_retried() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
@@ -337,7 +337,7 @@ fn what_fails_to_be_written_can_be_written_later() {
 }
 
 #[test]
-fn a_write_that_fails_leaves_nothing_that_later_ones_rely_on() {
+fn later_writes_do_not_depend_on_failed_write() {
     let directory = tempfile::tempdir().unwrap();
     let first = layout("a", 10);
     let second = layout("b", 10);
@@ -352,7 +352,7 @@ fn a_write_that_fails_leaves_nothing_that_later_ones_rely_on() {
 }
 
 #[test]
-fn a_directory_has_one_user() {
+fn directory_lock_is_exclusive() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path(), LARGE);
     let error = Log::<Queued>::open(directory.path(), LARGE, true).err().unwrap();
@@ -362,7 +362,7 @@ fn a_directory_has_one_user() {
 }
 
 #[test]
-fn files_of_others_are_left_alone() {
+fn unrelated_files_are_not_modified() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("notes.txt"), b"mine").unwrap();
     drop(open(directory.path(), LARGE));
@@ -394,7 +394,7 @@ proptest! {
     /// For any sequence of operations, each batch is returned in order until it is acknowledged, and never
     /// after its acknowledgement was saved.
     #[test]
-    fn nothing_is_lost_and_nothing_saved_comes_again(steps in prop::collection::vec(step(), 1..60)) {
+    fn batches_are_never_lost_or_replayed_after_saved_ack(steps in prop::collection::vec(step(), 1..60)) {
         let directory = tempfile::tempdir().unwrap();
         let layouts = [layout("a", 20), layout("b", 7)];
         let mut log = open(directory.path(), 64 << 10);
@@ -437,8 +437,8 @@ proptest! {
         in_memory.extend(log.read(usize::MAX, &mut Losses::default()).iter().map(|(record, batch)| (*record, batch.0.timestamp)));
         for batch in 0..written {
             let there = in_memory.iter().filter(|(_, other)| *other == batch).count();
-            prop_assert!(there == 1 || there == 0 && ever.contains(&batch), "batch {} is there {} times", batch, there);
-            prop_assert!(there == 0 || !saved.contains(&batch), "batch {} comes again", batch);
+            prop_assert!(there == 1 || there == 0 && ever.contains(&batch), "batch {} was returned {} times", batch, there);
+            prop_assert!(there == 0 || !saved.contains(&batch), "batch {} was replayed after its acknowledgment was saved", batch);
         }
     }
 }

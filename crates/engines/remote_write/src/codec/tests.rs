@@ -122,14 +122,16 @@ fn round_trip(batch: &Batch) -> Batch {
         let mut out = Vec::new();
         put_chunk(&mut out, number as u32, chunk);
         assert_eq!(chunk_number(&out), Some(number as u32));
-        let Ok(Content::Chunk(_, chunk)) = read(&out, &mut Budget::of_disk()) else { panic!("a chunk") };
+        let Ok(Content::Chunk(_, chunk)) = read(&out, &mut Budget::of_disk()) else {
+            panic!("expected a chunk")
+        };
         chunks.push(Arc::new(chunk));
         numbers.push(number as u32);
     }
     let mut out = Vec::new();
     put_batch(&mut out, 7, batch, &numbers);
     assert_eq!(chunk_number(&out), None);
-    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("a batch") };
+    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("expected a batch") };
     assert_eq!((packed.record, packed.samples as usize, packed.chunks()), (7, batch.len(), &numbers[..]));
     packed.unpack(chunks, &mut Budget::of_disk()).unwrap()
 }
@@ -137,7 +139,7 @@ fn round_trip(batch: &Batch) -> Batch {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn a_batch_comes_back_as_it_was_written(
+    fn batch_round_trips(
         series_labels in prop::collection::vec(prop::collection::btree_map("[a-z]{1,3}", "\\PC{1,20}", 1..5), 0..30),
         source: u64, timestamp: i64,
         values in prop::collection::vec(any::<u64>(), 30),
@@ -153,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn details_and_families_come_back(details in any_details(), families in prop::collection::vec(0_usize..5, 1..6)) {
+    fn details_and_families_round_trip(details in any_details(), families in prop::collection::vec(0_usize..5, 1..6)) {
         let labels: Vec<Vec<(String, String)>> = (0..30).map(|i| vec![("__name__".to_owned(), format!("m{i}"))]).collect();
         let batch = Batch::new(1, layout_with(&labels, &families), 5, vec![1.0; 30]).with_details(details);
         let back = round_trip(&batch);
@@ -164,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 1_u8..5) {
+    fn garbage_is_rejected_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 1_u8..5) {
         let content = [&[kind][..], &bytes].concat();
         if let Ok(Content::Batch(packed)) = read(&content, &mut Budget::of_disk()) {
             drop(packed.unpack(Vec::new(), &mut Budget::of_disk()));
@@ -172,7 +174,7 @@ proptest! {
     }
 
     #[test]
-    fn details_that_are_garbage_are_refused_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
+    fn garbage_details_are_rejected_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
         if let Ok(details) = details::read(&mut Input(&bytes), 30) {
             prop_assert!(details.created.iter().all(|(row, _)| *row < 30));
         }
@@ -180,7 +182,7 @@ proptest! {
 }
 
 #[test]
-fn batches_without_details_and_chunks_without_families_are_written_as_ever() {
+fn records_without_details_or_families_use_original_format() {
     let batch = Batch::new(1, layout(&[vec![("a".into(), "b".into())]]), 0, vec![1.0]);
     let (mut chunk, mut record) = (Vec::new(), Vec::new());
     put_chunk(&mut chunk, 0, &batch.layout.chunks()[0]);
@@ -204,7 +206,7 @@ fn batches_without_details_and_chunks_without_families_are_written_as_ever() {
 }
 
 #[test]
-fn rows_of_details_beyond_the_batch_are_refused() {
+fn out_of_range_detail_rows_are_rejected() {
     let details = Details { created: Box::new([(3, 1)]), ..Details::default() };
     let mut out = Vec::new();
     details::put(&mut out, &details);
@@ -213,7 +215,7 @@ fn rows_of_details_beyond_the_batch_are_refused() {
 }
 
 #[test]
-fn nothing_is_unpacked_beyond_the_budget_or_what_the_format_can_hold() {
+fn decompression_is_bounded_by_budget_and_ratio() {
     let batch = Batch::new(1, layout(&[vec![("a".into(), "b".into())]]), 0, vec![1.0]);
     let mut out = Vec::new();
     put_chunk(&mut out, 0, &batch.layout.chunks()[0]);
@@ -227,7 +229,7 @@ fn nothing_is_unpacked_beyond_the_budget_or_what_the_format_can_hold() {
 }
 
 #[test]
-fn counters_and_zeros_take_little_space() {
+fn counters_and_zeros_compress_well() {
     let labels: Vec<Vec<(String, String)>> =
         (0..512).map(|i| vec![("__name__".to_owned(), format!("m{i}"))]).collect();
     let values: Vec<f64> = (0..512).map(|i| if i % 3 == 0 { 0.0 } else { f64::from(i * 37) }).collect();
@@ -237,10 +239,10 @@ fn counters_and_zeros_take_little_space() {
 }
 
 #[test]
-fn a_batch_whose_chunks_have_another_size_is_refused() {
+fn batch_with_mismatched_chunks_is_rejected() {
     let batch = Batch::new(1, layout(&[vec![("a".into(), "b".into())]]), 0, vec![1.0]);
     let mut out = Vec::new();
     put_batch(&mut out, 1, &batch, &[0]);
-    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("a batch") };
+    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("expected a batch") };
     assert!(packed.unpack(Vec::new(), &mut Budget::of_disk()).is_err());
 }

@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_gets_a_template_when_it_comes_again() {
+    fn template_is_built_when_chunk_is_seen_again() {
         let cache = TemplateCache::default();
         let chunk = chunk();
         assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ordinary));
@@ -298,12 +298,12 @@ mod tests {
         assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ready(_, 1)));
         assert!(
             matches!(cache.look_up(&chunk, Stamps::Own, &VALUE), Lookup::Ordinary),
-            "kinds of templates are apart"
+            "each timestamp mode has its own template"
         );
     }
 
     #[test]
-    fn a_template_goes_with_its_chunk_and_its_bytes_are_given_back() {
+    fn template_is_evicted_with_its_chunk() {
         let cache = TemplateCache::default();
         let first = chunk();
         let second = chunk();
@@ -315,14 +315,14 @@ mod tests {
         cache.sweep();
         assert_eq!(cache.usage(), TemplateUsage { bytes: both / 2, built: 3, widened: 0 });
         cache.look_up(&chunk(), Stamps::Shared, &VALUE);
-        assert_eq!(cache.usage().bytes, both / 2 + 8, "the values that were seen count");
+        assert_eq!(cache.usage().bytes, both / 2 + 8, "the stored values are counted");
         drop(second);
         cache.sweep();
         assert_eq!(cache.usage().bytes, 0);
     }
 
     #[test]
-    fn chunks_that_are_seen_once_do_not_pile_up() {
+    fn chunks_seen_once_do_not_accumulate() {
         let cache = TemplateCache::default();
         for _ in 0..3 * MIN_SWEEP {
             cache.look_up(&chunk(), Stamps::Shared, &VALUE);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_that_is_unfit_is_not_tried_again() {
+    fn unsuitable_chunk_is_not_retried() {
         let cache = TemplateCache::default();
         let chunk = chunk();
         cache.put(&chunk, Stamps::Shared, None);
@@ -351,7 +351,11 @@ mod tests {
                 assert_eq!(*before, [f64::from(send - REVIEW_SPAN)]);
                 reviews.push(send);
                 cache.renewed(&chunk, Stamps::Shared, Some(template.clone()));
-                assert_eq!(cache.usage().bytes, template.heap_bytes(), "the values are not kept");
+                assert_eq!(
+                    cache.usage().bytes,
+                    template.heap_bytes(),
+                    "the snapshot is released after the review"
+                );
             }
             if widen(send) {
                 cache.widened(&chunk, Stamps::Shared, Some(template.clone()));
@@ -366,29 +370,32 @@ mod tests {
     }
 
     #[test]
-    fn a_template_is_looked_through_seldom_with_values_of_some_sends_before() {
+    fn template_is_reviewed_periodically_with_earlier_values() {
         let reviews = reviews(1000, |_| false);
         assert!((FIRST_REVIEW..2 * FIRST_REVIEW).contains(&reviews[0]), "{reviews:?}");
         assert_eq!(steps(&reviews), [256; 3]);
     }
 
     #[test]
-    fn a_template_that_must_be_widened_often_is_looked_through_ever_more_seldom() {
+    fn review_interval_grows_when_template_is_widened_often() {
         let quiet_from = 30_000;
         let reviews = reviews(60_000, |send| send < quiet_from && send.is_multiple_of(10));
         let steps = steps(&reviews);
         assert_eq!(steps[..6], [256, 512, 1024, 2048, 4096, 8192]);
-        assert!(steps[6..].iter().rev().is_sorted(), "less often no more when it became quiet: {steps:?}");
+        assert!(
+            steps[6..].iter().rev().is_sorted(),
+            "the interval must not grow after widening stops: {steps:?}"
+        );
         assert!(*steps.last().unwrap() < 8192);
     }
 
     #[test]
-    fn a_template_that_is_widened_now_and_then_is_looked_through_as_before() {
+    fn occasional_widening_keeps_review_interval() {
         assert_eq!(steps(&reviews(2000, |send| send.is_multiple_of(64))), [256; 7]);
     }
 
     #[test]
-    fn a_widened_template_takes_the_place_of_the_old_one() {
+    fn widened_template_replaces_the_old_one() {
         let cache = TemplateCache::default();
         let chunk = chunk();
         cache.put(&chunk, Stamps::Shared, Some(template(&chunk)));

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_count_from_the_run() {
+    fn row_numbers_are_relative_to_range() {
         let exemplar = |value: f64| Exemplar { labels: Labels::empty(), value, timestamp: None };
         let details = Details {
             exemplars: Box::new([

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_of_every_kind_takes_its_bytes_and_touches_no_others() {
+    fn every_hole_kind_writes_only_its_own_bytes() {
         for (bits, hole) in holes() {
             let places =
                 [Place::of_value(3, 0, hole, bits), Place::of_value(hole.len() as u16 + 1, 1, hole, bits)];
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_with_another_fixed_byte_is_noticed() {
+    fn changed_fixed_byte_is_detected() {
         for (bits, hole) in holes() {
             let place = Place::of_value(0, 0, hole, bits);
             for byte in (0..8).filter(|&byte| !hole.is_open(byte)) {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_takes_nothing() {
+    fn bridge_entry_writes_nothing() {
         let places = [Place::bridge(4), Place::of_value(2, 1, Hole::FULL, 0)];
         let mut block = [9; 20];
         assert!(fill(&mut block, &places, &[1.0, 2.0], None));
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_go_where_they_belong() {
+    fn timestamps_are_written_at_their_offsets() {
         let hole = Hole::covering(1, 1);
         let stamp = 1_763_637_480_123;
         let places = [Place::of_value(0, 0, hole, 1), Place::of_stamp(9, 0)];
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_with_one_value_are_one_constant_and_any_other_value_is_noticed() {
+    fn equal_rows_share_a_constant_and_changes_are_detected() {
         let mut constant = Constant::new(2, 7);
         assert!(
             constant.extend(3, 7)

@@ -71,13 +71,13 @@ mod tests {
     }
 
     #[test]
-    fn without_rules_the_labels_go_out_as_they_are() {
+    fn labels_are_unchanged_without_rules() {
         let outgoing = Outgoing::new(Labels::empty(), None);
         assert_eq!(sent(&outgoing, &[("__name__", "up"), ("job", "a")]), ["__name__=up", "job=a"]);
     }
 
     #[test]
-    fn external_labels_are_sorted_in_and_never_replace_a_series_own() {
+    fn external_labels_are_merged_without_overriding() {
         let outgoing = Outgoing::new(labels(&[("a", "1"), ("job", "external"), ("z", "26")]), None);
         assert_eq!(
             sent(&outgoing, &[("__name__", "up"), ("job", "own"), ("k", "v")]),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn write_relabelling_sees_external_labels_and_its_edits_come_out_sorted() {
+    fn write_relabeling_sees_external_labels_and_output_is_sorted() {
         let relabel: Relabel = Arc::new(|labels| {
             assert_eq!(labels.get("dc"), Some("x"));
             labels.set("a", "first").remove("job");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_that_is_dropped_or_loses_all_labels_is_not_sent() {
+    fn dropped_or_empty_series_is_not_sent() {
         let dropping = Outgoing::new(Labels::empty(), Some(Arc::new(|labels| labels.get("keep").is_some())));
         assert!(sent(&dropping, &[("__name__", "up")]).is_empty());
         assert_eq!(sent(&dropping, &[("keep", "1")]), ["keep=1"]);

@@ -174,7 +174,7 @@ impl Scratch {
         // Compression fails only if the buffer is too small or the input exceeds 4 GiB. Neither is possible
         // here.
         let Ok(len) = self.snappy.compress(plain, &mut self.packed) else {
-            debug_assert!(false, "the buffer has the size that the compressor asks for");
+            debug_assert!(false, "the buffer is sized with `max_compress_len`");
             return &[];
         };
         &self.packed[wire::varint_len(plain.len() as u64)..len]

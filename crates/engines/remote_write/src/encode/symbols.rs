@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_string_is_empty_and_each_is_there_once() {
+    fn first_symbol_is_empty_and_symbols_are_unique() {
         let mut symbols = Symbols::default();
         let long = "x".repeat(300);
         assert_eq!(["a", "", &long, "a", "b", &long].map(|text| symbols.place(text)), [1, 0, 2, 1, 3, 2]);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn an_emptied_table_begins_anew() {
+    fn cleared_table_restarts_indices() {
         let mut symbols = Symbols::default();
         symbols.place("a");
         symbols.place(&"x".repeat(KEEP));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_since_a_mark_can_be_forgotten() {
+    fn rewind_removes_symbols_added_since_mark() {
         let mut symbols = Symbols::default();
         symbols.place("a");
         let mark = symbols.mark();

@@ -102,39 +102,39 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_did_not_change_is_constant() {
+    fn unchanged_value_is_constant() {
         assert!(Hole::covering(1.5_f64.to_bits(), 0).is_none());
         assert_eq!((Hole::NONE.len(), Hole::NONE.fixed()), (0, u64::MAX));
         assert_eq!((Hole::FULL.len(), Hole::FULL.fixed()), (8, 0));
     }
 
     #[test]
-    fn whole_numbers_leave_their_zeros_and_their_exponent_out() {
+    fn integer_hole_excludes_zero_bytes_and_exponent() {
         assert_eq!(
             covering(1_000_000.0, 1_004_208.0),
             (4, 3),
             "bytes 4 and 5 changed, 6 belongs to the fraction too, 7 is the exponent"
         );
         assert_eq!(covering(0.0, 1.0), (6, 2));
-        assert_eq!(covering(1.0, -1.0), (6, 2), "below, everything is zero in both");
+        assert_eq!(covering(1.0, -1.0), (6, 2), "the lower bytes are zero in both values");
         assert_eq!(covering(2_097_152.0, 2_097_154.0), (3, 4), "an odd number would have a bit in byte 3");
     }
 
     #[test]
-    fn fractions_leave_out_the_exponent_alone() {
+    fn fraction_hole_excludes_only_the_exponent() {
         assert_eq!(covering(1234.56, 1234.78), (0, 7));
         assert_eq!(covering(0.1, 0.7), (0, 8));
     }
 
     #[test]
-    fn bytes_that_are_not_zero_are_open_although_they_did_not_change() {
+    fn unchanged_nonzero_low_bytes_are_open() {
         let bits = 0x4132_d687_0000_8000;
         assert_eq!(Hole::covering(bits, 0xff_0000_0000).first(), 1);
-        assert_eq!(Hole::covering(bits, 0xff_0000_0000).len(), 6, "of the bytes above, one may be fixed");
+        assert_eq!(Hole::covering(bits, 0xff_0000_0000).len(), 6, "only the top byte may be fixed");
     }
 
     #[test]
-    fn a_hole_has_a_number() {
+    fn hole_number_round_trips() {
         for bits in [0_u64, 1 << 8, 1 << 33, 1 << 63] {
             let hole = Hole::covering(bits, bits | 1 << 40);
             assert_eq!(Hole::numbered(usize::from(hole.number())), hole);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn two_holes_become_one_that_holds_both() {
+    fn union_covers_both_holes() {
         let (low, high) = (Hole::covering(1, 1), Hole::covering(0x80 << 56, 0x80 << 56));
         assert_eq!(low.with(high), Hole::FULL);
         assert_eq!(high.with(Hole::NONE), high);

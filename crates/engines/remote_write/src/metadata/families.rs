@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_targets_say_is_known_as_long_as_their_series_live() {
+    fn scraped_families_are_kept_while_their_series_exist() {
         let families = Families::default();
         let first = layout(&[("up", "Whether."), ("cpu", "Seconds.")]);
         let second = layout(&[("up", "Whether."), ("cpu", "Seconds of another version.")]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_pushed_and_is_gone_is_told_once() {
+    fn pushed_families_are_collected_once() {
         let families = Families::default();
         families.note(&layout(&[("pushed", "Once.")]));
         assert_eq!(names(&families), ["pushed: Once."]);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_limit_and_what_is_beyond_is_counted() {
+    fn families_beyond_limit_are_counted_as_dropped() {
         let help = "x".repeat(MAX_BYTES / 3);
         let families = Families::default();
         let layout = layout(&[("a", &help), ("b", &help), ("c", &help), ("d", "short")]);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_that_are_gone_do_not_pile_up() {
+    fn dropped_chunks_do_not_accumulate() {
         let families = Families::default();
         (0..5 * MIN_SWEEP).for_each(|_| families.note(&layout(&[("pushed", "Once.")])));
         assert!(families.table.lock().chunks.len() <= MIN_SWEEP + 1);

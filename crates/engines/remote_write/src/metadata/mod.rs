@@ -91,7 +91,7 @@ async fn attempt(
     body: &Bytes,
 ) -> Result<send::Response, send::PostError> {
     let answer = timeout(sender.config.remote_timeout, (sender.post)(headers, body.clone())).await;
-    answer.unwrap_or_else(|_| Err(send::PostError("no answer to metadata in time".into())))
+    answer.unwrap_or_else(|_| Err(send::PostError("metadata request timed out".into())))
 }
 
 fn body(families: &[Arc<Metadata>], compression: Compression) -> Bytes {

@@ -49,16 +49,16 @@ impl KindFamilies {
         };
         let counter = |what, help| IntCounterVec::new(opts(what, help), &LABELS);
         Ok(Self {
-            came: IntCounter::with_opts(opts("in_total", "The {} that came in, once per endpoint."))?,
-            total: counter("total", "The {} sent, each time that they were sent.")?,
-            failed: counter("failed_total", "The {} that the receiver will never take.")?,
-            retried: counter("retried_total", "The {} that were to be sent again.")?,
+            came: IntCounter::with_opts(opts("in_total", "Total {} received, counted once per endpoint."))?,
+            total: counter("total", "Total {} sent, counted for each attempt.")?,
+            failed: counter("failed_total", "Total {} that failed with a non-recoverable error.")?,
+            retried: counter("retried_total", "Total {} that were retried after a recoverable error.")?,
             dropped: IntCounterVec::new(
-                opts("dropped_total", "The {} dropped before they were sent, by reason."),
+                opts("dropped_total", "Total {} dropped before sending, by reason."),
                 &[LABELS[0], LABELS[1], "reason"],
             )?,
             pending: IntGaugeVec::new(
-                opts("pending", "The {} in memory that the receiver has not acknowledged."),
+                opts("pending", "Number of {} in memory that the receiver has not acknowledged."),
                 &LABELS,
             )?,
         })

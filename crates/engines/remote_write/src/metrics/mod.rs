@@ -58,74 +58,68 @@ struct Lasting {
 const TIMES: [(&str, &str); 2] = [
     (
         "prometheus_remote_storage_queue_highest_sent_timestamp_seconds",
-        "Latest timestamp that the receiver acknowledged.",
+        "Highest timestamp that the receiver has acknowledged, in seconds since the epoch.",
     ),
     (
         "prometheus_remote_storage_queue_highest_timestamp_seconds",
-        "Latest timestamp that came in for this endpoint.",
+        "Highest timestamp enqueued for this endpoint, in seconds since the epoch.",
     ),
 ];
 
 /// Gauges with whole numbers; the order is that of the fields of [`EndpointMetrics`].
 const GAUGES: [(&str, &str); 14] = [
-    ("prometheus_remote_storage_shard_capacity", "Samples that the queue holds per shard at least."),
-    ("prometheus_remote_storage_shards", "Shards that send in parallel."),
-    ("prometheus_remote_storage_shards_max", "Most shards."),
-    ("prometheus_remote_storage_shards_min", "Fewest shards."),
+    ("prometheus_remote_storage_shard_capacity", "Minimum queue capacity per shard, in samples."),
+    ("prometheus_remote_storage_shards", "Number of shards that send in parallel."),
+    ("prometheus_remote_storage_shards_max", "Maximum number of shards."),
+    ("prometheus_remote_storage_shards_min", "Minimum number of shards."),
     (
         "prometheus_remote_storage_shards_desired",
-        "Shards that the rates of samples coming and going ask for.",
+        "Number of shards required by the incoming and outgoing sample rates.",
     ),
-    ("prometheus_remote_storage_max_samples_per_send", "Most samples in a request."),
-    ("collector_remote_write_queue_bytes", "Bytes of memory that queued batches take."),
-    ("collector_remote_write_disk_bytes", "Bytes that the queue takes on disk."),
+    ("prometheus_remote_storage_max_samples_per_send", "Maximum number of samples per request."),
+    ("collector_remote_write_queue_bytes", "Memory used by queued batches, in bytes."),
+    ("collector_remote_write_disk_bytes", "Disk space used by the queue, in bytes."),
     (
         "collector_remote_write_disk_max_bytes",
-        "Bytes that the queue may take on disk; beyond them the oldest samples are dropped.",
+        "Disk limit of the queue in bytes. Above it, the oldest samples are dropped.",
     ),
     ("collector_remote_write_disk_samples", "Samples that are on disk and not in memory."),
-    (
-        "collector_remote_write_template_bytes",
-        "Bytes of templates, the pre-compressed series that values are filled into.",
-    ),
-    ("collector_remote_write_message_version", "Version of the message that is sent: 1 or 2."),
+    ("collector_remote_write_template_bytes", "Memory used by templates (precompressed series), in bytes."),
+    ("collector_remote_write_message_version", "Remote write protocol version in use: 1 or 2."),
     (
         "collector_remote_write_held_samples",
-        "Samples held back until a series' earlier samples are acknowledged elsewhere.",
+        "Samples held until another node has delivered earlier samples of the same series.",
     ),
     ("collector_remote_write_partitions", "Number of separate queues; 1 while samples are isolated."),
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
 const COUNTERS: [(&str, &str); 22] = [
-    ("prometheus_remote_storage_bytes_total", "Bytes sent after compression, without those of metadata."),
-    (
-        "prometheus_remote_storage_enqueue_retries_total",
-        "Batches that were not taken because the queue was full.",
-    ),
-    ("prometheus_remote_storage_metadata_total", "Families whose metadata was sent, each time that it was."),
+    ("prometheus_remote_storage_bytes_total", "Total compressed bytes sent, excluding metadata."),
+    ("prometheus_remote_storage_enqueue_retries_total", "Total batches rejected because the queue was full."),
+    ("prometheus_remote_storage_metadata_total", "Total metadata entries sent."),
     (
         "prometheus_remote_storage_metadata_failed_total",
-        "Families whose metadata the receiver would not take.",
+        "Total metadata entries that failed with a non-recoverable error.",
     ),
-    ("prometheus_remote_storage_metadata_retried_total", "Families whose metadata was to be sent again."),
-    ("prometheus_remote_storage_metadata_bytes_total", "Bytes of metadata sent after compression."),
+    (
+        "prometheus_remote_storage_metadata_retried_total",
+        "Total metadata entries that were retried after a recoverable error.",
+    ),
+    ("prometheus_remote_storage_metadata_bytes_total", "Total compressed bytes of metadata sent."),
     (
         "collector_remote_write_metadata_dropped_total",
-        "Families whose metadata was not sent because there were too many.",
+        "Total metadata entries dropped because the limit on metric families was exceeded.",
     ),
-    (
-        "collector_remote_write_refused_samples_total",
-        "Samples that were not taken because the queue was full.",
-    ),
+    ("collector_remote_write_refused_samples_total", "Total samples rejected because the queue was full."),
     (
         "collector_remote_write_fallbacks_total",
-        "Requests whose message or compression the receiver did not understand.",
+        "Total requests whose protocol version or compression the receiver did not support.",
     ),
-    ("collector_remote_write_templates_built_total", "Templates made."),
+    ("collector_remote_write_templates_built_total", "Total templates built."),
     (
         "collector_remote_write_templates_widened_total",
-        "Templates that got places for values which had been constant.",
+        "Total templates widened because a constant value changed.",
     ),
     ("collector_remote_write_spilled_samples_total", "Samples written to disk."),
     ("collector_remote_write_replayed_samples_total", "Samples read back from disk."),
@@ -135,20 +129,20 @@ const COUNTERS: [(&str, &str); 22] = [
     ),
     (
         "collector_remote_write_disk_errors_total",
-        "Failed attempts to write to disk; batches stay in memory meanwhile.",
+        "Total failed disk writes. Batches stay in memory until a write succeeds.",
     ),
     (
         "collector_remote_write_holds_expired_total",
-        "Sources let go because another node had not sent in time what it had of them.",
+        "Total sources released after timing out waiting for another node to deliver older data.",
     ),
     (
         "collector_remote_write_backlog_shipped_samples_total",
-        "Samples that were given to other nodes as this one left.",
+        "Total samples transferred to other nodes when this node left the cluster.",
     ),
-    ("collector_remote_write_backlog_taken_samples_total", "Samples taken over from nodes that left."),
+    ("collector_remote_write_backlog_taken_samples_total", "Total samples received from departing nodes."),
     (
         "collector_remote_write_backlog_malformed_total",
-        "Messages of nodes that left which could not be read.",
+        "Total malformed backlog frames received from departing nodes.",
     ),
     (
         "collector_remote_write_unconfirmed_samples_total",
@@ -224,7 +218,7 @@ impl Metrics {
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let duration = HistogramOpts::new(
             "prometheus_remote_storage_sent_batch_duration_seconds",
-            "Duration of requests.",
+            "Duration of remote write requests, in seconds.",
         )
         .buckets(BUCKETS.to_vec());
         let metrics = Self {
@@ -235,7 +229,7 @@ impl Metrics {
             times: families(TIMES, |name, help| GaugeVec::new(Opts::new(name, help), &LABELS))?,
             highest: Gauge::new(
                 "prometheus_remote_storage_highest_timestamp_in_seconds",
-                "Latest timestamp that came in.",
+                "Highest timestamp received, in seconds since the epoch.",
             )?,
             gauges: families(GAUGES, |name, help| IntGaugeVec::new(Opts::new(name, help), &LABELS))?,
             counters: families(COUNTERS, |name, help| IntCounterVec::new(Opts::new(name, help), &LABELS))?,
@@ -442,5 +436,7 @@ fn families<F, const N: usize>(
     make: impl Fn(&'static str, &'static str) -> prometheus::Result<F>,
 ) -> prometheus::Result<[F; N]> {
     let made: Vec<F> = all.into_iter().map(|(name, help)| make(name, help)).collect::<Result<_, _>>()?;
-    made.try_into().map_err(|_| prometheus::Error::Msg("as many families as names".to_owned()))
+    made.try_into().map_err(|_| {
+        prometheus::Error::Msg("the number of metric families does not match the number of names".to_owned())
+    })
 }

@@ -13,7 +13,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const FAILED: &str = "prometheus_remote_storage_samples_failed_total";
 
 #[tokio::test(start_paused = true)]
-async fn answers_that_do_not_judge_the_samples_keep_them_until_one_does() {
+async fn non_final_responses_keep_samples_until_accepted() {
     let page = "<html>Please sign in</html>";
     let text = |status| Answer::Text(status, "no");
     let answers = [301, 307, 401, 403, 404, 405, 407, 408, 415, 425, 451, 511].map(text);
@@ -64,7 +64,7 @@ fn layout(bytes: &[usize]) -> Arc<Layout> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_is_too_large_goes_in_parts_and_the_next_ones_are_smaller() {
+async fn too_large_request_is_split_and_later_requests_are_smaller() {
     for limit in [1_000_000, 30_000] {
         let receiver = Receiver::default();
         receiver.otherwise(Answer::AtMost(limit));
@@ -76,7 +76,10 @@ async fn a_request_that_is_too_large_goes_in_parts_and_the_next_ones_are_smaller
             receiver.taken(1900 * (scrape as usize + 1)).await;
         }
         let refused = receiver.got().iter().take_while(|got| got.status == 413).count();
-        assert!((1..=8).contains(&refused), "{refused} requests before one fits into {limit} bytes");
+        assert!(
+            (1..=8).contains(&refused),
+            "{refused} requests were rejected before one fit into {limit} bytes"
+        );
         assert_eq!(
             receiver.got().iter().filter(|got| got.status == 413).count(),
             refused,
@@ -95,7 +98,7 @@ async fn a_request_that_is_too_large_goes_in_parts_and_the_next_ones_are_smaller
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_series_that_is_too_large_alone_is_dropped_alone() {
+async fn only_the_oversized_series_is_dropped() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::AtMost(50_000));
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -110,7 +113,7 @@ async fn a_series_that_is_too_large_alone_is_dropped_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_dropped_for_its_size_that_is_small() {
+async fn small_request_is_retried_after_413() {
     let receiver = Receiver::answering([Answer::Status(413), Answer::Status(413), Answer::Status(413)]);
     let target = Target::new(1, 1);
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -121,7 +124,7 @@ async fn nothing_is_dropped_for_its_size_that_is_small() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_told_until_the_receiver_takes_something() {
+async fn rejection_stays_in_status_until_next_success() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     receiver.otherwise(Answer::Text(400, "user=1: out of order sample"));
@@ -139,7 +142,7 @@ async fn a_refusal_is_told_until_the_receiver_takes_something() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_endpoint_ends_at_once_if_its_receiver_is_known_to_be_down() {
+async fn shutdown_is_immediate_when_receiver_is_down() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let directory = tempfile::tempdir().unwrap();

@@ -78,11 +78,11 @@ impl Successors for FakeCluster {
     async fn ship(&self, node: &str, frame: Bytes) -> Result<(), NotTaken> {
         self.frames.lock().push((node.into(), frame.clone()));
         let Node::Takes(backlog_receiver) = &self.nodes[node] else {
-            return Err(NotTaken::Refused("not here".into()));
+            return Err(NotTaken::Refused("unknown endpoint".into()));
         };
         let taken = backlog_receiver.take(frame).await;
         if std::mem::replace(&mut *self.lost_answers.lock(), 0) > 0 {
-            return Err(NotTaken::Later("no answer".into()));
+            return Err(NotTaken::Later("no response".into()));
         }
         match taken {
             Ok(Taken::All) => Ok(()),
@@ -97,7 +97,7 @@ fn soon() -> Instant {
 }
 
 #[tokio::test(start_paused = true)]
-async fn others_deliver_what_was_left_and_a_restart_does_not_send_it_again() {
+async fn successors_deliver_backlog_and_restart_does_not_resend() {
     let (leaving, staying) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (one, two) = (Target::new(1, 700), Target::new(2, 300));
     let backlog = left_behind(leaving.path(), &[&one, &two], 0..10).await;
@@ -127,7 +127,7 @@ async fn others_deliver_what_was_left_and_a_restart_does_not_send_it_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_nobody_takes_stays_on_disk() {
+async fn backlog_without_successor_stays_on_disk() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 700);
     let nobody = left_behind(directory.path(), &[&target], 0..2).await;
@@ -135,7 +135,7 @@ async fn what_nobody_takes_stays_on_disk() {
     let refused = left_behind(directory.path(), &[&target], 2..3).await;
     let cluster = FakeCluster::of(vec![("a", Node::Refuses), ("b", Node::Refuses)]);
     assert_eq!(refused.ship(&cluster, soon()).await, Shipped { samples: 0, left: 2_100 });
-    assert_eq!(cluster.frames.lock().len(), 2, "each was asked once");
+    assert_eq!(cluster.frames.lock().len(), 2, "each node received one frame");
     let late = left_behind(directory.path(), &[&target], 3..4).await;
     assert_eq!(late.ship(&cluster, Instant::now()).await, Shipped { samples: 0, left: 2_800 });
 
@@ -147,7 +147,7 @@ async fn what_nobody_takes_stays_on_disk() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_one_refuses_goes_to_another() {
+async fn rejected_backlog_goes_to_another_node() {
     let leaving = tempfile::tempdir().unwrap();
     let target = Target::new(0, 700);
     let receiver = Receiver::default();
@@ -160,7 +160,7 @@ async fn what_one_refuses_goes_to_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_whose_answer_got_lost_is_not_taken_twice() {
+async fn frame_with_lost_response_is_not_accepted_twice() {
     let leaving = tempfile::tempdir().unwrap();
     let target = Target::new(1, 700);
     let receiver = Receiver::default();
@@ -177,7 +177,7 @@ async fn a_frame_whose_answer_got_lost_is_not_taken_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_successor_without_room_is_waited_for() {
+async fn shipping_waits_for_successor_capacity() {
     let leaving = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
     let receiver = down();
@@ -201,7 +201,7 @@ async fn a_successor_without_room_is_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_held_back_goes_along_and_before_what_the_next_one_holds_back() {
+async fn held_data_is_transferred_ahead_of_successors_held_data() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let target = Target::new(1, 50);
     // The first node has scrapes 0 to 2, hands over and leaves. The second has scraped 3 to 5 by then, and
@@ -232,7 +232,7 @@ async fn what_was_held_back_goes_along_and_before_what_the_next_one_holds_back()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_is_under_way_at_the_end_is_not_given_away_as_well() {
+async fn request_in_flight_at_shutdown_is_not_transferred() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
     let slow = Receiver::default();
@@ -251,7 +251,7 @@ async fn a_request_that_is_under_way_at_the_end_is_not_given_away_as_well() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_keep_the_external_labels_of_the_endpoint_that_left() {
+async fn series_keep_external_labels_of_departed_endpoint() {
     let leaving = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1);
     let receiver = Receiver::default();
@@ -274,12 +274,12 @@ async fn series_keep_the_external_labels_of_the_endpoint_that_left() {
     assert_eq!(
         metrics.gather().iter().filter(|family| family.name() == SHIPPED).count(),
         0,
-        "what has ended shows nothing"
+        "a stopped endpoint exposes no metrics"
     );
 }
 
 #[tokio::test]
-async fn what_is_malformed_is_refused_and_counted() {
+async fn malformed_frame_is_rejected_and_counted() {
     let (a, metrics) = start(config(|_| {}), &Receiver::default());
     for garbage in ["", "\u{1}", "garbage that is as long as the head of a frame and longer"] {
         assert_eq!(a.backlog_receiver().take(Bytes::from(garbage)).await, Err(TakeError::Malformed));

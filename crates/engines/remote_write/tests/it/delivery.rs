@@ -15,7 +15,7 @@ const RETRIED: &str = "prometheus_remote_storage_samples_retried_total";
 const DROPPED: &str = "prometheus_remote_storage_samples_dropped_total";
 
 #[tokio::test(start_paused = true)]
-async fn what_was_enqueued_arrives_with_the_headers_of_the_protocol() {
+async fn enqueued_samples_arrive_with_protocol_headers() {
     let receiver = Receiver::default();
     let target = Target::new(1, 1000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -46,7 +46,7 @@ async fn what_was_enqueued_arrives_with_the_headers_of_the_protocol() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_waits_for_samples_until_the_deadline_and_goes_at_once_when_it_is_full() {
+async fn request_is_sent_at_deadline_or_when_full() {
     let receiver = Receiver::default();
     let target = Target::new(1, 1000);
     let began = Instant::now();
@@ -56,11 +56,11 @@ async fn a_request_waits_for_samples_until_the_deadline_and_goes_at_once_when_it
     let again = Instant::now();
     delivery.consumer().consume(target.batch(1));
     delivery.consumer().consume(target.batch(2));
-    assert_eq!(receiver.requests(2).await[1].at, again, "2 000 samples are there");
+    assert_eq!(receiver.requests(2).await[1].at, again, "2,000 samples fill a request");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flush_sends_what_is_there_without_waiting() {
+async fn flush_sends_queued_data_immediately() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let began = Instant::now();
@@ -72,7 +72,7 @@ async fn a_flush_sends_what_is_there_without_waiting() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_larger_than_a_request_is_spread_over_several() {
+async fn large_batch_is_split_across_requests() {
     let receiver = Receiver::default();
     let target = Target::new(1, 5000);
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -88,7 +88,7 @@ async fn a_batch_larger_than_a_request_is_spread_over_several() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_in_trouble_gets_the_same_bytes_again_after_growing_pauses() {
+async fn failed_request_is_retried_unchanged_with_backoff() {
     let trouble = [Answer::Status(503), Answer::Broken, Answer::Status(500), Answer::Status(429)];
     let receiver = Receiver::answering(trouble);
     let target = Target::new(1, 2000);
@@ -102,7 +102,7 @@ async fn a_receiver_in_trouble_gets_the_same_bytes_again_after_growing_pauses() 
     assert_eq!(attempts, [None, Some("1"), Some("2"), Some("3"), Some("4")]);
     for (pair, step) in got.windows(2).zip([30, 60, 120, 240]) {
         let pause = (pair[1].at - pair[0].at).as_millis();
-        assert!((step / 2..=step + 1).contains(&pause), "{pause} ms where up to {step} ms are right");
+        assert!((step / 2..=step + 1).contains(&pause), "backoff was {pause} ms, expected at most {step} ms");
     }
     assert_eq!(metric(&registry, RETRIED, ""), 8000.0);
     assert_eq!(metric(&registry, SAMPLES, ""), 10_000.0);
@@ -111,7 +111,7 @@ async fn a_receiver_in_trouble_gets_the_same_bytes_again_after_growing_pauses() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn pauses_end_at_the_maximum_so_that_recovery_is_seen_soon() {
+async fn backoff_is_capped_at_max_backoff() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::Status(503));
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -124,7 +124,7 @@ async fn pauses_end_at_the_maximum_so_that_recovery_is_seen_soon() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn retry_after_is_kept() {
+async fn retry_after_is_honored() {
     for status in [429, 503] {
         let receiver = Receiver::answering([Answer::RetryAfter(status, "7")]);
         let (delivery, _) = start(config(|_| {}), &receiver);
@@ -136,7 +136,7 @@ async fn retry_after_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_without_answer_is_given_up_after_the_timeout_and_sent_again() {
+async fn timed_out_request_is_retried() {
     let receiver = Receiver::answering([Answer::Silence]);
     let (delivery, _) = start(config(|config| config.remote_timeout = 3 * SECOND), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
@@ -146,7 +146,7 @@ async fn a_request_without_answer_is_given_up_after_the_timeout_and_sent_again()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rejected_request_is_dropped_alone() {
+async fn only_the_rejected_request_is_dropped() {
     let script = [Answer::Status(200), Answer::Text(400, "user=1: out of order sample"), Answer::Status(200)];
     let receiver = Receiver::answering(script);
     let target = Target::new(1, 2000);
@@ -164,15 +164,15 @@ async fn a_rejected_request_is_dropped_alone() {
     taken.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
     let mut all: Vec<_> = expected.into_iter().chain(target.samples(1)).collect();
     all.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-    assert_eq!(taken, all, "all but the rejected ones were taken, and nothing twice");
+    assert_eq!(taken, all, "all samples except the rejected ones were accepted exactly once");
     // The response names one sample, and this receiver stores the valid ones.
     let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
     assert_eq!((metric(&registry, FAILED, ""), unconfirmed), (1.0, rejected.len() as f64 - 1.0));
-    assert!(delivery.status().rejected.is_none(), "the receiver takes requests again");
+    assert!(delivery.status().rejected.is_none(), "the receiver accepts requests again");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sample_that_is_refused_does_not_take_others_with_it() {
+async fn rejected_sample_does_not_drop_other_samples() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::AllBut("metric_1234_total"));
     let target = Target::new(1, 2000);
@@ -187,7 +187,7 @@ async fn a_sample_that_is_refused_does_not_take_others_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn too_many_requests_is_a_rejection_if_it_is_not_to_be_retried() {
+async fn status_429_drops_request_when_retry_is_disabled() {
     let receiver = Receiver::answering([Answer::Status(429)]);
     let (delivery, registry) = start(config(|config| config.queue.retry_on_http_429 = false), &receiver);
     delivery.consumer().consume(Target::new(1, 100).batch(0));
@@ -198,7 +198,7 @@ async fn too_many_requests_is_a_rejection_if_it_is_not_to_be_retried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_keep_their_order_over_many_shards_and_failures() {
+async fn series_order_is_kept_across_shards_and_failures() {
     let trouble = (0..200).map(|i| match i % 7 {
         0 => Answer::Status(503),
         1 => Answer::Slow(Duration::from_millis(i * 3 % 400)),
@@ -227,7 +227,7 @@ async fn series_keep_their_order_over_many_shards_and_failures() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shards_grow_when_the_receiver_is_slow_and_order_is_kept() {
+async fn slow_receiver_increases_shards_and_keeps_order() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::Slow(Duration::from_millis(500)));
     let (delivery, registry) = start(config(|config| config.queue.max_samples_per_send = 100), &receiver);
@@ -250,7 +250,7 @@ async fn shards_grow_when_the_receiver_is_slow_and_order_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_drops_and_counts_and_recovers() {
+async fn full_queue_drops_counts_and_recovers() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::Status(503));
     let small = config(|config| {
@@ -272,7 +272,7 @@ async fn a_full_queue_drops_and_counts_and_recovers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutting_down_sends_everything_at_once_and_then_takes_nothing() {
+async fn shutdown_flushes_queue_and_rejects_new_data() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let began = Instant::now();
@@ -284,7 +284,7 @@ async fn shutting_down_sends_everything_at_once_and_then_takes_nothing() {
     assert_eq!(Instant::now(), began);
     assert_eq!(consumer.room(()), Room::Full);
     consumer.consume(target.batch(1));
-    assert_eq!(receiver.samples(), target.samples(0), "nothing more is taken");
+    assert_eq!(receiver.samples(), target.samples(0), "no data is accepted after shutdown");
     assert!(
         registry
             .gather()
@@ -294,7 +294,7 @@ async fn shutting_down_sends_everything_at_once_and_then_takes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn counters_go_on_when_an_endpoint_is_started_anew() {
+async fn counters_continue_after_endpoint_restart() {
     let (receiver, registry) = (Receiver::default(), prometheus::Registry::new());
     let metrics = remote_write::Metrics::register(&registry).unwrap();
     let target = Target::new(1, 10);
@@ -309,7 +309,7 @@ async fn counters_go_on_when_an_endpoint_is_started_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutting_down_gives_up_at_the_deadline_and_says_what_is_lost() {
+async fn shutdown_stops_at_deadline_and_reports_lost_samples() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let began = Instant::now();
@@ -327,7 +327,7 @@ fn wall_clock() -> i64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn samples_that_are_too_old_are_dropped_unsent() {
+async fn samples_over_age_limit_are_dropped() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let now = wall_clock();
@@ -346,7 +346,7 @@ async fn samples_that_are_too_old_are_dropped_unsent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn samples_that_became_too_old_between_attempts_are_left_out_of_the_next_one() {
+async fn samples_that_expire_between_attempts_are_omitted() {
     let receiver = Receiver::answering([Answer::Later(Duration::from_millis(60))]);
     let (delivery, registry) =
         start(config(|config| config.queue.sample_age_limit = Duration::from_millis(50)), &receiver);
@@ -365,7 +365,7 @@ async fn samples_that_became_too_old_between_attempts_are_left_out_of_the_next_o
 }
 
 #[tokio::test(start_paused = true)]
-async fn write_relabelling_and_external_labels_apply_and_drops_are_counted() {
+async fn write_relabeling_and_external_labels_are_applied() {
     let receiver = Receiver::default();
     let (delivery, registry) = start(
         config(|config| {
@@ -390,7 +390,7 @@ async fn write_relabelling_and_external_labels_apply_and_drops_are_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_whose_series_are_all_dropped_sends_nothing_and_is_done() {
+async fn fully_dropped_batch_completes_without_request() {
     let receiver = Receiver::default();
     let (delivery, _) = start(config(|config| config.relabel = Some(Arc::new(|_| false))), &receiver);
     delivery.consumer().consume(Target::new(1, 10).batch(0));
@@ -399,7 +399,7 @@ async fn a_batch_whose_series_are_all_dropped_sends_nothing_and_is_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_held_source_is_sent_after_its_release_and_acknowledgement_is_known() {
+async fn held_source_is_sent_and_acknowledged_after_release() {
     let receiver = Receiver::default();
     let held = Target::new(1, 5);
     let free = Target::new(2, 5);
@@ -412,10 +412,10 @@ async fn a_held_source_is_sent_after_its_release_and_acknowledgement_is_known() 
     tokio::time::sleep(SECOND).await;
     assert!(
         delivery.consumer().is_acknowledged((), 2) && delivery.consumer().is_acknowledged((), 1),
-        "nothing is left from before"
+        "no data predates the pause"
     );
     delivery.consumer().each((), |queue| queue.pause(1));
-    assert!(!delivery.consumer().is_acknowledged((), 1), "what is held is waited for in turn");
+    assert!(!delivery.consumer().is_acknowledged((), 1), "a repeated pause covers the held data");
     delivery.consumer().each((), |queue| queue.resume(1));
     delivery.flush();
     receiver.taken(10).await;
@@ -424,7 +424,7 @@ async fn a_held_source_is_sent_after_its_release_and_acknowledgement_is_known() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn metrics_name_the_endpoint_without_credentials_and_go_with_it() {
+async fn metrics_omit_credentials_and_are_removed_with_endpoint() {
     let (delivery, registry) = start(config(|_| {}), &Receiver::default());
     assert_eq!(
         metric(&registry, "prometheus_remote_storage_shards_max", "url=http://receiver:9009/api/v1/push"),
@@ -437,7 +437,7 @@ async fn metrics_name_the_endpoint_without_credentials_and_go_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_whose_columns_do_not_fit_is_dropped_and_harms_nobody() {
+async fn batch_with_mismatched_columns_is_dropped() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -450,7 +450,7 @@ async fn a_batch_whose_columns_do_not_fit_is_dropped_and_harms_nobody() {
 }
 
 #[tokio::test]
-async fn a_configuration_that_can_not_work_is_refused_at_the_start() {
+async fn invalid_configuration_is_rejected_at_start() {
     let metrics = remote_write::Metrics::register(&prometheus::Registry::new()).unwrap();
     let wrong = config(|config| config.queue.min_shards = 100);
     let error = Delivery::start(wrong, Receiver::default(), &metrics, &tokio::runtime::Handle::current())

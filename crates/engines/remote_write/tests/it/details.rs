@@ -47,7 +47,7 @@ fn taken(receiver: &Receiver) -> [usize; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn samples_histograms_and_exemplars_are_counted_apart() {
+async fn samples_histograms_and_exemplars_are_counted_separately() {
     let receiver = Receiver::answering([Answer::Status(503), Answer::Status(429)]);
     let target = Target::new(1, 10);
     let mut config = config(everything);
@@ -64,11 +64,11 @@ async fn samples_histograms_and_exemplars_are_counted_apart() {
     assert_eq!(by_kind(&registry, "failed_total"), [8.0, 2.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [0.0; 3]);
     let got = receiver.got();
-    assert_eq!(got[0].body, got[1].body, "sent again as it was");
+    assert_eq!(got[0].body, got[1].body, "the retry has the same body");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_to_be_sent_is_neither_sent_nor_counted() {
+async fn disabled_content_is_neither_sent_nor_counted() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -81,7 +81,7 @@ async fn what_is_not_to_be_sent_is_neither_sent_nor_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn everything_survives_a_restart_on_disk() {
+async fn details_on_disk_survive_restart() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 10);
     let with_disk = || {
@@ -117,7 +117,7 @@ async fn everything_survives_a_restart_on_disk() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn details_count_against_the_memory() {
+async fn details_count_against_memory_limit() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     receiver.otherwise(Answer::Status(503));
@@ -142,7 +142,7 @@ async fn details_count_against_the_memory() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_whose_details_do_not_fit_is_dropped_and_harms_nobody() {
+async fn batch_with_mismatched_details_is_dropped() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
     let (delivery, _) = start(config(everything), &receiver);

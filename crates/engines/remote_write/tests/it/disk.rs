@@ -51,7 +51,7 @@ async fn consume(delivery: &Delivery, batch: Batch) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn while_the_receiver_keeps_up_the_disk_sees_nothing() {
+async fn nothing_is_written_while_receiver_keeps_up() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = Receiver::default();
     let target = Target::new(1, 2000);
@@ -68,7 +68,7 @@ async fn while_the_receiver_keeps_up_the_disk_sees_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_acknowledged_after_half_a_second_is_on_disk_until_it_is() {
+async fn unacknowledged_data_is_written_after_half_a_second() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 2000);
@@ -81,7 +81,7 @@ async fn what_is_not_acknowledged_after_half_a_second_is_on_disk_until_it_is() {
     assert!(metric(&registry, "collector_remote_write_disk_bytes", "") > 0.0);
     receiver.otherwise(Answer::Status(200));
     receiver.taken(2000).await;
-    assert_eq!(metric(&registry, REPLAYED, ""), 0.0, "it was in memory");
+    assert_eq!(metric(&registry, REPLAYED, ""), 0.0, "the batch was still in memory");
     assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
     let (again, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_eq!(again.shutdown(SECOND).await, Drained::default());
@@ -89,7 +89,7 @@ async fn what_is_not_acknowledged_after_half_a_second_is_on_disk_until_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_survives_a_restart_and_goes_out_before_what_is_new() {
+async fn backlog_survives_restart_and_precedes_new_data() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 700);
     let other = Target::new(2, 300);
@@ -116,7 +116,7 @@ async fn a_backlog_survives_a_restart_and_goes_out_before_what_is_new() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_costs_at_most_what_came_in_the_last_half_second() {
+async fn crash_loses_at_most_the_last_half_second() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
@@ -133,7 +133,7 @@ async fn a_crash_costs_at_most_what_came_in_the_last_half_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_acknowledged_before_a_restart_is_not_sent_again() {
+async fn acknowledged_data_is_not_resent_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -157,7 +157,7 @@ async fn what_was_acknowledged_before_a_restart_is_not_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_successor_does_not_send_again_what_is_under_way_at_the_end() {
+async fn successor_does_not_resend_request_in_flight_at_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = Receiver::default();
     let target = Target::new(1, 1000);
@@ -179,7 +179,7 @@ async fn a_successor_does_not_send_again_what_is_under_way_at_the_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_outage_takes_disk_and_not_memory_and_ends_without_loss() {
+async fn long_outage_spills_to_disk_and_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -205,7 +205,7 @@ async fn a_long_outage_takes_disk_and_not_memory_and_ends_without_loss() {
     consume(&delivery, target.batch(45)).await;
     delivery.flush();
     receiver.taken(46_000).await;
-    assert_eq!(metric(&registry, SPILLED, ""), spilled, "after the backlog the disk rests");
+    assert_eq!(metric(&registry, SPILLED, ""), spilled, "nothing is written after the backlog has drained");
     assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
 }
 
@@ -227,7 +227,7 @@ fn hard_to_pack(target: &Target, scrape: i64) -> Batch {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_full_disk_can_t_keep_at_the_end_is_counted() {
+async fn samples_that_do_not_fit_on_disk_at_shutdown_are_counted() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
     let (delivery, _) = start(small_disk(directory.path()), &down());
@@ -236,7 +236,7 @@ async fn what_a_full_disk_can_t_keep_at_the_end_is_counted() {
         sleep(SECOND / 20).await;
     }
     let drained = delivery.shutdown(SECOND).await;
-    assert!(drained.lost > 0, "memory had the oldest, and the disk no longer");
+    assert!(drained.lost > 0, "the oldest samples were in memory and evicted from disk");
     let receiver = Receiver::default();
     let (again, _) = start(small_disk(directory.path()), &receiver);
     assert_eq!(receiver.taken(drained.on_disk as usize).await.len() as u64, drained.on_disk);
@@ -244,7 +244,7 @@ async fn what_a_full_disk_can_t_keep_at_the_end_is_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_the_size_limit_the_oldest_samples_go_and_are_counted() {
+async fn size_limit_drops_and_counts_oldest_samples() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -278,7 +278,7 @@ async fn at_the_size_limit_the_oldest_samples_go_and_are_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_fails_is_an_alarm_and_memory_serves_until_it_heals() {
+async fn disk_failure_is_reported_and_buffered_in_memory() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -303,7 +303,7 @@ async fn a_disk_that_fails_is_an_alarm_and_memory_serves_until_it_heals() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn samples_that_find_neither_disk_nor_memory_are_told_until_there_is_room() {
+async fn drops_are_reported_until_capacity_is_available() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -318,7 +318,7 @@ async fn samples_that_find_neither_disk_nor_memory_are_told_until_there_is_room(
     let refused = metric(&registry, "collector_remote_write_refused_samples_total", "");
     let told = delivery.status().dropping.unwrap().message;
     assert!(
-        refused > 0.0 && told.starts_with("samples are being dropped, the disk queue can't be used"),
+        refused > 0.0 && told.starts_with("samples are being dropped, the disk queue is unusable"),
         "{told}"
     );
     assert!(told.ends_with(&format!(": {refused} so far")), "{told}, not {refused}");
@@ -328,7 +328,7 @@ async fn samples_that_find_neither_disk_nor_memory_are_told_until_there_is_room(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_failed_is_no_alarm_once_nothing_waits_for_it() {
+async fn disk_error_clears_when_no_writes_are_pending() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -344,7 +344,7 @@ async fn a_disk_that_failed_is_no_alarm_once_nothing_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queue_without_an_endpoint_can_be_looked_at() {
+async fn queue_directory_can_be_inspected_without_endpoint() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
     let folder = directory.path().join("endpoint");
@@ -364,7 +364,7 @@ async fn a_queue_without_an_endpoint_can_be_looked_at() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn while_the_disk_fails_a_returning_receiver_gets_everything_from_memory() {
+async fn data_is_delivered_from_memory_while_disk_fails() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = down();
     let target = Target::new(1, 1000);
@@ -380,7 +380,7 @@ async fn while_the_disk_fails_a_returning_receiver_gets_everything_from_memory()
 }
 
 #[tokio::test(start_paused = true)]
-async fn damage_on_disk_costs_the_damaged_record_alone_and_is_counted() {
+async fn corruption_loses_and_counts_only_the_damaged_record() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
@@ -408,7 +408,7 @@ async fn damage_on_disk_costs_the_damaged_record_alone_and_is_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn own_timestamps_and_staleness_markers_survive_the_disk() {
+async fn row_timestamps_and_staleness_markers_survive_disk() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 3);
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
@@ -433,7 +433,7 @@ async fn own_timestamps_and_staleness_markers_survive_the_disk() {
 }
 
 #[tokio::test]
-async fn a_directory_that_can_not_be_used_is_an_error_that_says_what_to_do() {
+async fn unusable_directory_error_includes_remedy() {
     let directory = tempfile::tempdir().unwrap();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &Receiver::default());
     let metrics = Metrics::register(&Registry::new()).unwrap();
@@ -442,7 +442,9 @@ async fn a_directory_that_can_not_be_used_is_an_error_that_says_what_to_do() {
     let error = again(with_disk(directory.path(), |_| {}));
     assert!(matches!(error, StartError::Disk { .. }));
     assert!(
-        error.to_string().contains("another process or endpoint uses it; it must be writable"),
+        error.to_string().contains(
+            "the directory is locked by another process or endpoint; the directory must be writable"
+        ),
         "{error}"
     );
 

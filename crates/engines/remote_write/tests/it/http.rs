@@ -90,7 +90,7 @@ async fn serve(arrived: Arrived) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn requests_cross_a_real_connection_and_only_rejected_ones_are_missing() {
+async fn only_rejected_requests_are_lost_over_real_connection() {
     let arrived = Arrived::default();
     let address = serve(arrived.clone()).await;
     let post = Http {
@@ -120,7 +120,7 @@ async fn requests_cross_a_real_connection_and_only_rejected_ones_are_missing() {
         .filter(|one| one.0 != StatusCode::SERVICE_UNAVAILABLE)
         .map(|one| of_scrape(&one.2))
         .collect();
-    assert_eq!(judged, (0..10).collect::<Vec<i64>>(), "each scrape was judged once, in order");
+    assert_eq!(judged, (0..10).collect::<Vec<i64>>(), "each scrape got one final response, in order");
     assert!(with(StatusCode::BAD_REQUEST).count() >= 1);
     for (_, headers, body) in with(StatusCode::NO_CONTENT) {
         assert_eq!(headers.get("x-prometheus-remote-write-version").unwrap(), "0.1.0");
@@ -130,7 +130,7 @@ async fn requests_cross_a_real_connection_and_only_rejected_ones_are_missing() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_is_not_there_is_tried_again_until_the_deadline() {
+async fn unreachable_receiver_is_retried_until_deadline() {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port(); // closed again at once
     let post = Http {
         client: Client::builder(TokioExecutor::new()).build_http(),

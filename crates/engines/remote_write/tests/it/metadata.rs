@@ -55,7 +55,7 @@ fn counted(registry: &Registry) -> [f64; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_targets_say_is_sent_every_minute_as_long_as_they_are_there() {
+async fn metadata_is_sent_every_minute_while_series_exist() {
     let receiver = Receiver::default();
     let began = Instant::now();
     let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
@@ -74,11 +74,11 @@ async fn what_targets_say_is_sent_every_minute_as_long_as_they_are_there() {
     assert!(metric(&registry, "prometheus_remote_storage_metadata_bytes_total", "") > 100.0);
     drop(layout);
     sleep(2 * MINUTE).await;
-    assert_eq!(metadata(&receiver).len(), 4, "nobody has these series any more");
+    assert_eq!(metadata(&receiver).len(), 4, "the series no longer exist");
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_families_take_several_requests_one_after_the_other() {
+async fn many_families_are_split_into_sequential_requests() {
     let receiver = Receiver::default();
     let (delivery, _) =
         start(with_metadata(|config| config.metadata.as_mut().unwrap().max_per_send = 400), &receiver);
@@ -92,7 +92,7 @@ async fn many_families_take_several_requests_one_after_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn metadata_is_sent_again_until_the_receiver_has_judged_it() {
+async fn metadata_is_retried_until_accepted_or_rejected() {
     let receiver = Receiver::default();
     let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
     let layout = layout(2);
@@ -110,12 +110,12 @@ async fn metadata_is_sent_again_until_the_receiver_has_judged_it() {
     assert!(got[..3].iter().all(|one| one.body == got[0].body));
     assert_eq!(got[..3].iter().map(|one| one.header("retry-attempt")).collect::<Vec<_>>(), ["", "1", "2"]);
     assert!(got[2].at - got[1].at >= Duration::from_secs(7));
-    assert_eq!(counted(&registry), [2.0, 4.0, 2.0], "rejected at first, taken a minute later");
+    assert_eq!(counted(&registry), [2.0, 4.0, 2.0], "rejected at first, then accepted a minute later");
     assert_eq!(metric(&registry, "prometheus_remote_storage_samples_retried_total", ""), 0.0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_2_0_there_is_none_until_the_receiver_turns_out_not_to_know_it() {
+async fn v2_sends_no_metadata_requests_until_fallback_to_v1() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::Taken);
     let v2 = || with_metadata(|config| config.dialect.message = Message::V2);
@@ -133,7 +133,7 @@ async fn with_2_0_there_is_none_until_the_receiver_turns_out_not_to_know_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn metadata_is_compressed_as_samples_are() {
+async fn metadata_uses_the_same_compression_as_samples() {
     let receiver = Receiver::default();
     let (delivery, _) =
         start(with_metadata(|config| config.dialect.compression = Compression::Zstd), &receiver);

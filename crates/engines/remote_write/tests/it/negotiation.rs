@@ -49,7 +49,7 @@ fn sent_by(registry: &Registry, what: &str) -> [f64; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_of_2_0_gets_it_with_its_headers() {
+async fn v2_receiver_gets_v2_with_its_headers() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::Taken);
@@ -69,7 +69,7 @@ async fn a_receiver_of_2_0_gets_it_with_its_headers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unsupported_media_type_leads_to_1_0_without_a_loss() {
+async fn status_415_falls_back_to_v1_without_loss() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::OnlyV1);
@@ -78,17 +78,17 @@ async fn unsupported_media_type_leads_to_1_0_without_a_loss() {
     assert_eq!(receiver.samples(), (0..20).flat_map(|scrape| target.samples(scrape)).collect::<Vec<_>>());
     let got = receiver.got();
     assert_eq!(dialects(&got)[..3], ["2.0", "1.0", "1.0"]);
-    assert!(dialects(&got)[1..].iter().all(|dialect| *dialect == "1.0"), "the choice is kept");
+    assert!(dialects(&got)[1..].iter().all(|dialect| *dialect == "1.0"), "the fallback persists");
     assert_eq!(got[1].header("x-prometheus-remote-write-version"), "0.1.0");
-    assert_eq!(got[0].at, got[1].at, "at once");
-    assert_eq!(got[1].header("retry-attempt"), "", "it is another request");
+    assert_eq!(got[0].at, got[1].at, "the fallback is immediate");
+    assert_eq!(got[1].header("retry-attempt"), "", "the fallback is a new request");
     assert_eq!((metric(&registry, FALLBACKS, ""), metric(&registry, VERSION, "")), (1.0, 1.0));
     assert_eq!(sent_by(&registry, "retried_total")[0], 100.0);
     assert_eq!(sent_by(&registry, "failed_total"), [0.0; 3]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_finds_2_0_malformed_gets_1_0() {
+async fn status_400_for_v2_falls_back_to_v1() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::Malformed2);
@@ -99,7 +99,7 @@ async fn a_receiver_that_finds_2_0_malformed_gets_1_0() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_headers_of_2_0_say_with_1_0_means_nothing() {
+async fn written_headers_are_ignored_with_v1() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::Written(200, [0, 0, 0]));
@@ -110,7 +110,7 @@ async fn what_headers_of_2_0_say_with_1_0_means_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn success_that_does_not_say_what_was_written_leads_to_1_0() {
+async fn success_without_written_headers_falls_back_to_v1() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::Status(204)); // as if 2.0 were decoded as empty 1.0
@@ -123,7 +123,7 @@ async fn success_that_does_not_say_what_was_written_leads_to_1_0() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_was_updated_gets_2_0_after_an_hour() {
+async fn upgraded_receiver_gets_v2_after_an_hour() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::OnlyV1);
@@ -131,7 +131,11 @@ async fn a_receiver_that_was_updated_gets_2_0_after_an_hour() {
     send(&delivery, &receiver, &target, 0..2).await;
     sleep(HOUR).await;
     send(&delivery, &receiver, &target, 2..4).await;
-    assert_eq!(dialects(&receiver.got()), ["2.0", "1.0", "1.0", "2.0", "1.0", "1.0"], "not yet");
+    assert_eq!(
+        dialects(&receiver.got()),
+        ["2.0", "1.0", "1.0", "2.0", "1.0", "1.0"],
+        "the receiver is not upgraded yet"
+    );
     receiver.otherwise(Answer::Taken);
     send(&delivery, &receiver, &target, 4..6).await;
     sleep(HOUR).await;
@@ -143,7 +147,7 @@ async fn a_receiver_that_was_updated_gets_2_0_after_an_hour() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_receiver_did_not_write_is_counted_as_failed_and_not_sent_again() {
+async fn unwritten_samples_are_counted_as_failed_and_not_retried() {
     let content = Content { exemplars: true, native_histograms: true };
     for (status, written, lost) in [
         (400, [7, 0, 1], [3.0, 0.0, 1.0]),
@@ -168,7 +172,7 @@ async fn what_a_receiver_did_not_write_is_counted_as_failed_and_not_sent_again()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_of_2_0_is_sent_again_as_it_was() {
+async fn v2_request_is_retried_unchanged() {
     let receiver = Receiver::answering([Answer::Status(503), Answer::Broken, Answer::Status(429)]);
     let target = Target::new(1, 100);
     receiver.otherwise(Answer::Taken);
@@ -181,7 +185,7 @@ async fn a_request_of_2_0_is_sent_again_as_it_was() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn zstd_is_smaller_and_goes_out_under_the_header_that_its_receivers_know() {
+async fn zstd_is_smaller_and_uses_victoriametrics_header() {
     let target = Target::new(1, 500);
     let mut bytes = Vec::new();
     for compression in [Compression::Snappy, Compression::Zstd] {
@@ -201,7 +205,7 @@ async fn zstd_is_smaller_and_goes_out_under_the_header_that_its_receivers_know()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_without_zstd_gets_snappy() {
+async fn receiver_without_zstd_gets_snappy() {
     for refusal in [Answer::Status(415), Answer::Status(400)] {
         let receiver = Receiver::answering([refusal]);
         let target = Target::new(1, 100);
@@ -214,7 +218,7 @@ async fn a_receiver_without_zstd_gets_snappy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bad_request_is_a_rejection_once_zstd_was_taken() {
+async fn status_400_is_a_rejection_once_zstd_is_confirmed() {
     let receiver = Receiver::answering([Answer::Status(200), Answer::Status(400), Answer::Status(200)]);
     let target = Target::new(1, 100);
     let (delivery, registry) = start(config(speaking(Message::V1, Compression::Zstd)), &receiver);
@@ -229,7 +233,7 @@ async fn a_bad_request_is_a_rejection_once_zstd_was_taken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_400_does_not_end_the_use_of_2_0() {
+async fn single_400_does_not_trigger_fallback_from_v2() {
     for text in ["<html>Bad Request</html>", "bad request", ""] {
         let receiver = Receiver::answering([Answer::Taken, Answer::Text(400, text)]);
         receiver.otherwise(Answer::Taken);
@@ -241,7 +245,7 @@ async fn one_400_does_not_end_the_use_of_2_0() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_was_downgraded_gets_1_0() {
+async fn downgraded_receiver_gets_v1() {
     let receiver = Receiver::answering([Answer::Taken]);
     receiver.otherwise(Answer::Malformed2);
     let (delivery, _) = start(v2(), &receiver);
@@ -250,7 +254,7 @@ async fn a_receiver_that_was_downgraded_gets_1_0() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_2_0_with_zstd_only_what_is_not_understood_is_given_up() {
+async fn v2_zstd_falls_back_only_in_the_unsupported_part() {
     let speak = || config(speaking(Message::V2, Compression::Zstd));
     for (answer, expected) in [
         (Answer::Taken, &["2.0 zstd", "2.0 zstd"][..]),
@@ -272,7 +276,7 @@ async fn of_2_0_with_zstd_only_what_is_not_understood_is_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_keep_their_order_when_many_shards_fall_back() {
+async fn series_order_is_kept_when_many_shards_fall_back() {
     let receiver = Receiver::default();
     receiver.otherwise(Answer::OnlyV1);
     let many = |config: &mut Config| {

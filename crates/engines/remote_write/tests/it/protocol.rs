@@ -33,7 +33,7 @@ fn series(receiver: &Receiver) -> Vec<(Labels, Samples)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn labels_are_sorted_unique_and_never_empty_whatever_is_added_to_them() {
+async fn labels_are_sorted_unique_and_non_empty() {
     for message in BOTH {
         let receiver = Receiver::default();
         receiver.otherwise(Answer::Taken);
@@ -75,7 +75,7 @@ async fn labels_are_sorted_unique_and_never_empty_whatever_is_added_to_them() {
         assert_eq!(
             first,
             expected.map(|(name, value)| (name.to_owned(), value.to_owned())),
-            "a series' own label beats the external one"
+            "a series label takes precedence over an external label"
         );
     }
 }
@@ -109,7 +109,7 @@ async fn staleness_markers_keep_their_bits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_request_has_more_than_it_may() {
+async fn requests_respect_max_samples_per_send() {
     for message in BOTH {
         let receiver = Receiver::default();
         receiver.otherwise(Answer::Taken);
@@ -127,7 +127,7 @@ async fn no_request_has_more_than_it_may() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_never_answers_the_same_twice_gets_every_sample_once() {
+async fn flaky_receiver_gets_every_sample_once() {
     let answers = [
         Answer::Status(500),
         Answer::RetryAfter(429, "1"),
@@ -194,7 +194,7 @@ const PROMETHEUS: [&str; 35] = [
 ];
 
 #[tokio::test(start_paused = true)]
-async fn metrics_have_prometheus_names_and_an_endpoint_of_their_own() {
+async fn metrics_use_prometheus_names_and_endpoint_labels() {
     let receiver = Receiver::default();
     let (delivery, registry) = start(config(|_| {}), &receiver);
     let whole =
@@ -203,7 +203,7 @@ async fn metrics_have_prometheus_names_and_an_endpoint_of_their_own() {
     for name in PROMETHEUS {
         let family =
             families.iter().find(|family| family.name() == format!("prometheus_remote_storage_{name}"));
-        let family = family.unwrap_or_else(|| panic!("no metric {name} before anything happened"));
+        let family = family.unwrap_or_else(|| panic!("metric {name} is missing before the first request"));
         let mut labels: Vec<&str> =
             family.get_metric()[0].get_label().iter().map(|pair| pair.name()).collect();
         labels.retain(|label| *label != "reason");
@@ -212,7 +212,7 @@ async fn metrics_have_prometheus_names_and_an_endpoint_of_their_own() {
     let others = families.iter().filter(|family| !family.name().starts_with("prometheus_remote_storage_"));
     assert!(
         others.into_iter().all(|family| family.name().starts_with("collector_remote_write_")),
-        "what is ours says so"
+        "other metrics must use the collector_remote_write_ prefix"
     );
     drop(delivery);
     let left: Vec<String> = registry

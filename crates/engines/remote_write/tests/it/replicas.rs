@@ -88,7 +88,7 @@ impl Successors for Successor {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_stay_separate_in_an_adopted_backlog() {
+async fn replicas_stay_separate_in_adopted_backlog() {
     let directory = tempfile::tempdir().unwrap();
     let (leaving, _) = start(with_disk(directory.path(), |_| {}), &unavailable());
     enqueue(&leaving, "copy");
@@ -100,7 +100,7 @@ async fn replicas_stay_separate_in_an_adopted_backlog() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_does_not_overtake_a_skipped_batch_of_its_source() {
+async fn batch_does_not_overtake_skipped_batch_of_its_source() {
     let receiver = Receiver::default();
     let (delivery, _) = start(config(|_| {}), &receiver);
     for (scrape, replica) in (0..).zip(["r0", "r1", "r0"]) {

@@ -62,7 +62,7 @@ impl Deferred {
         }
     }
 
-    /// Settles every key.
+    /// Forwards or drops the failures of all keys.
     pub(super) fn settle_all(&self, shared: &Shared) {
         self.0.lock().drain().for_each(|(_, mut failures)| resolve(shared, &mut failures, true));
     }

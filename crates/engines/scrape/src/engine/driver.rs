@@ -296,7 +296,7 @@ impl Driver {
     fn own(&mut self, key: u64, first_slot: u64, state: Option<&[u8]>) {
         self.held.insert(key, first_slot);
         let left = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
-            tracing::warn!(%error, key, "a target comes without the state of the node that had it");
+            tracing::warn!(%error, key, "failed to decode the handover state; starting the target without it");
             Vec::new()
         });
         let targets = self.targets.clone();
@@ -466,7 +466,7 @@ impl Driver {
         let (task, active) = match finished {
             Ok((task, active)) => (task, Some(active)),
             Err(error) => {
-                tracing::error!(%error, "a scrape has ended abnormally; its target begins anew");
+                tracing::error!(%error, "scrape task failed; resetting the target's state");
                 (error.id(), None)
             }
         };

@@ -92,7 +92,7 @@ impl Entry {
 
     /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
-        let inherited = self.handover.take().map(|left| left.end(self.target.key, timestamp, job));
+        let inherited = self.handover.take().map(|handover| handover.end(self.target.key, timestamp, job));
         let own = self
             .active
             .take()

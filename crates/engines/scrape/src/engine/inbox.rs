@@ -92,7 +92,7 @@ impl Inbox {
         *told = PendingCommands { closed: true, ..PendingCommands::default() };
     }
 
-    /// Requests a stop. The first `ending` takes precedence.
+    /// Requests a stop. The first reason takes precedence.
     pub(super) fn stop(&self, ending: Ending) {
         self.tell(|told| told.stop = told.stop.or(Some(ending)));
     }

@@ -22,7 +22,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// Creates a job that replaces `before`, if given.
+    /// Creates a job that replaces the previous one, if given.
     ///
     /// # Errors
     /// Returns [`ConfigError`] if the configuration is invalid.

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_comes_in_order_and_nothing_early() {
+    fn due_items_pop_in_order_and_never_early() {
         let mut schedule = Schedule::default();
         schedule.add(30, 3, 0);
         schedule.add(10, 1, 0);
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn void_instants_don_t_pile_up() {
+    fn obsolete_items_do_not_accumulate() {
         let mut schedule = Schedule::default();
         for generation in 0..10_000 {
             schedule.add(5, 1, generation);

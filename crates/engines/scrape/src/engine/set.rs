@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn each_target_is_there_once_and_the_others_are_explained() {
+    fn duplicate_and_invalid_targets_are_dropped_with_reason() {
         let discovered = [
             labels(&[("__address__", "a"), ("__meta_x", "1")]),
             labels(&[("__address__", "a"), ("__meta_x", "2")]),
@@ -185,14 +185,18 @@ mod tests {
         let reasons: Vec<String> = set.dropped.iter().map(|dropped| dropped.reason.to_string()).collect();
         assert_eq!(
             reasons,
-            ["no address (label __address__)", "the same as another target", "the same as another target"]
+            ["no address (label __address__)", "duplicate of another target", "duplicate of another target"]
         );
         let reversed: Vec<Labels> = discovered.iter().rev().cloned().collect();
-        assert_eq!(build(&reversed, &config(), &[]).synced.keys, set.synced.keys, "the order doesn't matter");
+        assert_eq!(
+            build(&reversed, &config(), &[]).synced.keys,
+            set.synced.keys,
+            "keys do not depend on discovery order"
+        );
     }
 
     #[test]
-    fn targets_of_one_url_with_different_labels_are_all_there_under_one_key() {
+    fn same_url_with_different_labels_shares_one_key() {
         let discovered = ["1", "2", "3"].map(|shard| labels(&[("__address__", "a"), ("shard", shard)]));
         let set = build(&discovered, &config(), &[]);
         assert_eq!((set.targets.len(), set.synced.targets, set.synced.duplicates), (3, 3, 0));
@@ -207,17 +211,17 @@ mod tests {
     }
 
     #[test]
-    fn targets_with_the_same_labels_and_other_urls_are_told_apart() {
+    fn same_labels_with_different_urls_get_distinct_ids() {
         let discovered =
             ["/a", "/b", "/c"].map(|path| labels(&[("__address__", "a"), ("__metrics_path__", path)]));
         let set = build(&discovered, &config(), &[]);
         let ids: HashSet<u64> = set.targets.iter().map(|target| target.id).collect();
         assert_eq!((ids.len(), set.synced.keys.len()), (3, 3));
-        assert!(ids.contains(&set.targets[0].labels.stable_hash()), "the first is named by its labels alone");
+        assert!(ids.contains(&set.targets[0].labels.stable_hash()), "the first ID is the label hash");
         let clash = set.clash.unwrap().to_string();
         assert!(
             clash.contains("have the same labels {instance=\"a\", job=\"j\"}")
-                && clash.contains("so do 1 more targets"),
+                && clash.contains("as do 1 more targets"),
             "{clash}"
         );
         let one_key = Config {
@@ -229,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_targets_of_a_key_are_found() {
+    fn targets_are_found_by_key() {
         let set = build(&["a", "b", "c"].map(|address| labels(&[("__address__", address)])), &config(), &[])
             .targets;
         for target in set.iter() {
@@ -240,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_targets_status_stays_with_it() {
+    fn status_survives_rebuild() {
         let before = build(&[labels(&[("__address__", "a")])], &config(), &[]).targets;
         before[0].status.lock().samples = 7;
         let after = build(
@@ -252,9 +256,6 @@ mod tests {
         let samples: usize = after.iter().map(|target| target.status().samples).sum();
         assert_eq!(samples, 7);
         let again = build(&[labels(&[("__address__", "b")])], &config(), &after).targets;
-        assert!(
-            after.iter().any(|target| Arc::ptr_eq(target, &again[0])),
-            "and one that is the same is the same"
-        );
+        assert!(after.iter().any(|target| Arc::ptr_eq(target, &again[0])), "an unchanged target is reused");
     }
 }

@@ -107,7 +107,7 @@ impl Transport for InMemory {
                 .send_request(request)
                 .await
                 .map_err(|error| TransportError::new(&error.to_string()))?;
-            assert_ne!(response.status(), PANIC, "on purpose");
+            assert_ne!(response.status(), PANIC, "intentional panic");
             Ok(response.map(Into::into))
         })
     }

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_says_what_it_wants_and_how_long_it_waits() {
+    fn request_has_accept_encoding_and_timeout_headers() {
         let of = |config: &Config| {
             let parts = RequestParts::new(
                 Uri::from_static("http://h:1/m?a=b"),

@@ -69,7 +69,7 @@ fn gzipped(body: Pieces) -> Response<Pieces> {
 }
 
 #[tokio::test]
-async fn a_target_is_asked_as_prometheus_asks_and_its_answer_taken() {
+async fn scrape_sends_prometheus_headers_and_parses_response() {
     let (seen, mut asked) = tokio::sync::mpsc::unbounded_channel();
     let server = Server::start(move |request| {
         seen.send(request).unwrap();
@@ -86,7 +86,7 @@ async fn a_target_is_asked_as_prometheus_asks_and_its_answer_taken() {
 }
 
 #[tokio::test]
-async fn the_real_client_fits() {
+async fn net_client_works_as_transport() {
     let server = Server::start(|request| {
         let agent = request.headers()["user-agent"].to_str().unwrap();
         assert!(agent.starts_with("collector/"), "{agent}");
@@ -102,7 +102,7 @@ async fn the_real_client_fits() {
 }
 
 #[tokio::test]
-async fn compressed_bodies_are_taken_as_they_come() {
+async fn compressed_bodies_are_streamed() {
     let body: String = (0..6_000).map(|n| format!("metric_{n} {n}\n")).collect();
     let len = body.len();
     let packed = gzip(body.as_bytes());
@@ -118,7 +118,7 @@ async fn compressed_bodies_are_taken_as_they_come() {
 }
 
 #[tokio::test]
-async fn damaged_compression_fails_the_scrape_and_harms_nobody_after() {
+async fn corrupt_gzip_fails_only_that_scrape() {
     let packed = gzip(&b"a 1\n".repeat(1000));
     let cut = packed.slice(..packed.len() - 3);
     let server = Server::start(move |_| gzipped(Pieces::new([cut.clone()], Then::End))).await;
@@ -131,7 +131,7 @@ async fn damaged_compression_fails_the_scrape_and_harms_nobody_after() {
 }
 
 #[tokio::test]
-async fn other_statuses_are_failures() {
+async fn non_200_status_fails_scrape() {
     for (status, shown) in [
         (500, "500 Internal Server Error"),
         (404, "404 Not Found"),
@@ -151,7 +151,7 @@ async fn other_statuses_are_failures() {
 }
 
 #[tokio::test]
-async fn a_garbage_body_fails_the_scrape_and_the_series_stay_known() {
+async fn invalid_body_fails_scrape_and_keeps_series_cache() {
     let mut scraper = Scraper::new();
     let good = Server::start(|_| text("a 1\nb 2\n")).await;
     let layout = scraper.scrape(&good).await.result.unwrap().batches.remove(0).layout;
@@ -160,20 +160,20 @@ async fn a_garbage_body_fails_the_scrape_and_the_series_stay_known() {
     assert_eq!((outcome.counts.scraped, outcome.body_size), (2, 16));
     assert_eq!(
         outcome.result.unwrap_err().to_string(),
-        "the target's answer can't be parsed: line 3: expected a metric name, `{` or `#` in \"<html>\\xff\""
+        "failed to parse the response: line 3: expected a metric name, `{` or `#` in \"<html>\\xff\""
     );
     let again = scraper.scrape(&good).await.result.unwrap();
     assert!(Arc::ptr_eq(&again.batches[0].layout, &layout));
 }
 
 #[tokio::test]
-async fn garbage_instead_of_http_fails_the_scrape() {
+async fn non_http_response_fails_scrape() {
     let server = Server::raw(b"SSH-2.0-OpenSSH_9.6\r\n").await;
     assert!(!Scraper::new().error(&server).await.is_empty());
 }
 
 #[tokio::test]
-async fn the_content_type_matters_only_if_there_is_content() {
+async fn content_type_is_ignored_for_empty_body() {
     let html = |body: &'static str| {
         Server::start(move |_| {
             let mut response = text(body);
@@ -182,7 +182,7 @@ async fn the_content_type_matters_only_if_there_is_content() {
         })
     };
     let mut scraper = Scraper::new();
-    assert_eq!(values(&scraper.scrape(&html("a 1\n").await).await), [1.0], "the fallback format helps");
+    assert_eq!(values(&scraper.scrape(&html("a 1\n").await).await), [1.0], "the fallback format applies");
     scraper.terms.fallback = None;
     let error = scraper.error(&html("a 1\n").await).await;
     assert_eq!(
@@ -202,11 +202,11 @@ async fn the_content_type_matters_only_if_there_is_content() {
     };
     assert_eq!(values(&scraper.scrape(&open_metrics("a 1\n# EOF\n").await).await), [1.0]);
     let error = scraper.error(&open_metrics("a 1\n").await).await;
-    assert!(error.contains("can't be parsed"), "{error}");
+    assert!(error.contains("failed to parse"), "{error}");
 }
 
 #[tokio::test]
-async fn an_encoding_that_was_not_asked_for_is_named_if_the_body_can_t_be_read() {
+async fn unsupported_encoding_is_reported_on_parse_error() {
     let encoded = |encoding: &'static str, body: &'static [u8]| {
         Server::start(move |_| {
             let mut response = text(body);
@@ -219,7 +219,7 @@ async fn an_encoding_that_was_not_asked_for_is_named_if_the_body_can_t_be_read()
         assert_eq!(
             values(&outcome),
             [1.0],
-            "as in Prometheus, what is said of plain text doesn't matter: {encoding:?}"
+            "as in Prometheus, the encoding of a plain text body is ignored: {encoding:?}"
         );
     }
     for encoding in ["zstd", "GZIP", "gzip, zstd"] {
@@ -229,7 +229,7 @@ async fn an_encoding_that_was_not_asked_for_is_named_if_the_body_can_t_be_read()
 }
 
 #[tokio::test]
-async fn bodies_are_bounded_after_decoding() {
+async fn body_limit_applies_after_decoding() {
     let plain = Server::start(|_| text("metric_a 1\nmetric_b 2\n")).await;
     let packed =
         Server::start(|_| gzipped(Pieces::new([gzip(b"metric_a 1\nmetric_b 2\n")], Then::End))).await;
@@ -249,11 +249,11 @@ async fn bodies_are_bounded_after_decoding() {
 }
 
 #[tokio::test]
-async fn endless_bodies_and_bombs_end_at_the_limit() {
+async fn endless_bodies_and_gzip_bombs_stop_at_limit() {
     let line = Bytes::from("a_rather_long_metric_name_that_comes_again_and_again 1\n".repeat(100));
     let endless = Server::start(move |_| text("").map(|_| Pieces::new([], Then::Repeat(line.clone())))).await;
     let bomb = gzip(&b"# comment\n".repeat(300_000));
-    assert!(bomb.len() < 60_000, "small on the wire");
+    assert!(bomb.len() < 60_000, "the compressed body must be small");
     let bomb = Server::start(move |_| gzipped(Pieces::new([bomb.clone()], Then::End))).await;
     let one_line =
         Server::start(|_| text("").map(|_| Pieces::new([], Then::Repeat(Bytes::from(vec![b'x'; 10_000])))))
@@ -271,7 +271,7 @@ async fn endless_bodies_and_bombs_end_at_the_limit() {
 }
 
 #[tokio::test]
-async fn the_timeout_covers_the_whole_scrape() {
+async fn timeout_covers_whole_scrape() {
     let begins = |pieces: Vec<Bytes>| {
         Server::start(move |_| text("").map(|_| Pieces::new(pieces.clone(), Then::Hang)))
     };
@@ -290,15 +290,15 @@ async fn the_timeout_covers_the_whole_scrape() {
 }
 
 #[tokio::test]
-async fn a_connection_that_breaks_fails_the_scrape() {
+async fn broken_connection_fails_scrape() {
     let server =
         Server::raw(b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 100\r\n\r\na 1\n").await;
     let error = Scraper::new().error(&server).await;
-    assert!(error.starts_with("the answer broke off: "), "{error}");
+    assert!(error.starts_with("failed to read the response body: "), "{error}");
 }
 
 #[tokio::test]
-async fn a_target_that_is_gone_fails_the_scrape() {
+async fn refused_connection_fails_scrape() {
     let server = Server::start(|_| text("a 1\n")).await;
     let mut scraper = Scraper::new();
     scraper.scrape(&server).await.result.unwrap();

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_with_any_header_is_inflated() {
+    fn inflates_member_with_any_header() {
         let text = b"node_cpu_seconds_total 1\n".repeat(100);
         let full = GzBuilder::new().extra("some").filename("metrics").comment("of a node").mtime(7);
         for body in [plain(&text), gzip(full, &text), gzip(GzBuilder::new().comment("c"), &text)] {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unusual_is_left_to_the_other_way() {
+    fn unusual_bodies_fall_back_to_streaming() {
         let (a, b) = (plain(b"a 1\n"), plain(b"b 2\n"));
         let damaged = |at: usize| {
             let mut body = a.clone();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_left_alone() {
+    fn oversized_body_falls_back_to_streaming() {
         let mut output = [0; 3];
         assert_eq!(Whole::new().inflate(&plain(b"a 1\n"), &mut output), None);
     }
@@ -143,7 +143,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_ways_agree(text in proptest::collection::vec(0_u8..4, 1..3000), change in any::<(prop::sample::Index, u8)>()) {
+        fn one_shot_matches_streaming_decoder(text in proptest::collection::vec(0_u8..4, 1..3000), change in any::<(prop::sample::Index, u8)>()) {
             let mut body = plain(&text);
             prop_assert_eq!(inflate(&body), Some(text));
             let at = change.0.index(body.len());

@@ -129,11 +129,11 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_of_the_latest_observations() {
+    fn quantiles_cover_latest_observations() {
         let registry = Registry::new();
         let summaries = Summaries::new("s", "Help.", "interval").unwrap();
         registry.register(Box::new(summaries.clone())).unwrap();
-        assert_eq!(text(&registry), "", "nothing observed, nothing shown");
+        assert_eq!(text(&registry), "", "no output before the first observation");
         (0..1000).for_each(|_| summaries.observe("1s", 1.0));
         (1..=100).for_each(|n| summaries.observe("15s", f64::from(n)));
         let text = text(&registry);

@@ -26,8 +26,8 @@ pub struct BadSamples {
 impl fmt::Display for BadSamples {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.count {
-            1 => write!(f, "1 sample is dropped: {}", self.first),
-            count => write!(f, "{count} samples are dropped, the first one: {}", self.first),
+            1 => write!(f, "dropped 1 sample: {}", self.first),
+            count => write!(f, "dropped {count} samples, first: {}", self.first),
         }
     }
 }

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_recognised_before_its_row_wherever_one_comes_from() {
+    fn run_is_recognized_in_any_access_order() {
         let mut runs = Runs::default();
         runs.learn(&mut vec![run(0, "# a\n"), run(5, "# b\n"), run(7, "# c\n")]);
         let mut next = 0;
@@ -112,11 +112,11 @@ mod tests {
         ] {
             assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), known, "{row}");
         }
-        assert!(runs.expect(7, b"# c", &mut next).is_none(), "not complete");
+        assert!(runs.expect(7, b"# c", &mut next).is_none(), "an incomplete run must not match");
     }
 
     #[test]
-    fn runs_follow_their_rows_to_another_layout() {
+    fn runs_are_renumbered_for_new_layout() {
         let mut runs = Runs::default();
         runs.learn(&mut vec![
             run(0, "# a\n"),
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_learnt_anew_replaces_what_was_known() {
+    fn new_run_replaces_cached_run() {
         let mut runs = Runs::default();
         runs.learn(&mut vec![run(5, "# b\n"), run(0, "# a\n")]);
         runs.learn(&mut vec![run(5, "# new\n"), run(9, "# d\n")]);

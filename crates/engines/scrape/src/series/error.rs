@@ -9,13 +9,13 @@ use super::labels::MAX_LABELS;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SeriesError {
     /// The body has a syntax error.
-    #[error("the target's answer can't be parsed: {0}")]
+    #[error("failed to parse the response: {0}")]
     Syntax(#[from] SyntaxError),
     /// The body is not in the protobuf format.
-    #[error("the target's answer can't be parsed: {0}")]
+    #[error("failed to parse the response: {0}")]
     Protobuf(#[from] ProtobufError),
     /// A series has a duplicate label.
-    #[error("series {series}: label {name:?} occurs twice")]
+    #[error("series {series}: duplicate label {name:?}")]
     DuplicateLabel {
         /// The abbreviated series.
         series: Box<str>,
@@ -98,7 +98,7 @@ pub enum SeriesError {
         limit: usize,
     },
     /// A series has more labels than a chunk can hold.
-    #[error("series {series}: {labels} labels, at most {} are possible", MAX_LABELS)]
+    #[error("series {series}: {labels} labels exceed the maximum of {}", MAX_LABELS)]
     TooManyLabels {
         /// The abbreviated series.
         series: Box<str>,
@@ -107,14 +107,15 @@ pub enum SeriesError {
     },
     /// New series, histograms and exemplars exceed the memory limit.
     #[error(
-        "new series, histograms and exemplars take more than {limit} bytes of memory (--scrape.max-body-size)"
+        "new series, histograms and exemplars exceed the memory limit of {limit} bytes \
+         (--scrape.max-body-size)"
     )]
     Memory {
         /// The bound in bytes.
         limit: usize,
     },
     /// The number of series exceeds the range of row numbers.
-    #[error("the target exposes more than 4 294 967 294 series")]
+    #[error("the target exposes more than 4294967294 series")]
     TooManySeries,
 }
 

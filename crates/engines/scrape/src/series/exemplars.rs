@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exemplar_that_stays_is_new_once() {
+    fn repeated_exemplar_is_forwarded_once() {
         let mut memory = Memory::new();
         let (with, without) = (exemplar("a", 1.0, Some(500)), exemplar("a", 1.0, None));
         assert_eq!(
@@ -185,12 +185,12 @@ mod tests {
         assert_eq!(
             scrape(&mut memory, 4000, &[(1, without)]),
             (vec!["1:a".to_owned()], 0),
-            "another one than the last"
+            "it differs from the latest exemplar"
         );
     }
 
     #[test]
-    fn older_ones_are_counted_if_the_series_has_no_other() {
+    fn older_exemplars_count_only_without_newer_one() {
         let mut memory = Memory::new();
         scrape(&mut memory, 1000, &[(0, exemplar("a", 1.0, Some(500)))]);
         let (older, newer) = (exemplar("b", 1.0, Some(400)), exemplar("c", 1.0, Some(600)));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_of_one_time_comes_once() {
+    fn exemplars_with_same_time_are_forwarded_once() {
         let mut memory = Memory::new();
         let set: Vec<(u32, Exemplar)> =
             ["a", "b", "c", "d"].map(|trace| (7, exemplar(trace, 1.0, Some(500)))).to_vec();
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn they_come_by_row_and_time() {
+    fn exemplars_are_sorted_by_row_and_time() {
         let given = [
             (3, exemplar("late", 1.0, Some(9))),
             (1, exemplar("x", 1.0, None)),
@@ -225,8 +225,8 @@ mod tests {
     }
 
     #[test]
-    fn long_labels_are_none() {
-        assert!(is_valid(&exemplar(&"ü".repeat(120), 1.0, None)), "characters count, not bytes");
+    fn long_labels_are_invalid() {
+        assert!(is_valid(&exemplar(&"ü".repeat(120), 1.0, None)), "the limit counts characters, not bytes");
         assert!(!is_valid(&exemplar(&"ü".repeat(121), 1.0, None)));
     }
 }

@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_belong_to_families_by_suffixes_of_the_type() {
+    fn series_belong_to_family_by_type_suffix() {
         use MetricType::{Counter, Gauge, GaugeHistogram, Histogram, Info, StateSet, Summary, Unknown};
         let cases = [
             ("a", "a", Gauge, true),
@@ -254,7 +254,11 @@ mod tests {
             ("s", "s", StateSet, true),
         ];
         for (name, family, kind, expected) in cases {
-            assert_eq!(belongs(name, family, kind), expected, "{name} of {family}, a {kind:?}");
+            assert_eq!(
+                belongs(name, family, kind),
+                expected,
+                "series {name}, family {family}, type {kind:?}"
+            );
         }
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_is_found_and_no_other() {
+    fn index_finds_only_known_texts() {
         let texts: Vec<u64> = (0..1000_u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15)).collect();
         let mut index = Index::new(&texts);
         for (row, text) in texts.iter().enumerate() {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_texts_are_found_without_an_index() {
+    fn few_lookups_do_not_build_index() {
         let texts: Vec<u64> = (0..1000).collect();
         let mut elsewhere = SeriesIndex::default();
         for text in [0, 63, 64, 130, 999] {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_dropped_when_nobody_has_asked_for_a_while() {
+    fn idle_index_is_dropped() {
         let mut index = Index::new(&[1]);
         for _ in 0..MAX_IDLE {
             assert!(index.keep());

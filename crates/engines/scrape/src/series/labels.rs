@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_name_series_without_secrets() {
+    fn series_in_errors_are_redacted() {
         assert_eq!(&*shown([("instance", "a/?token=S")].into_iter()), "{instance=\"a/?token=x\"}");
     }
 
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_targets_labels_are_added() {
+    fn target_labels_are_added() {
         let exposed = [("__name__", "m"), ("a", "1"), ("z", "")];
         for honor in [false, true] {
             assert_eq!(merged(&exposed, &[("b", "2")], honor), "__name__=m a=1 b=2 ");
@@ -195,21 +195,21 @@ mod tests {
     }
 
     #[test]
-    fn conflicts_are_renamed_unless_exposed_labels_are_honoured() {
+    fn conflicts_are_renamed_unless_honor_labels() {
         let (exposed, target) = ([("__name__", "m"), ("a", "x")], [("a", "t")]);
         assert_eq!(merged(&exposed, &target, false), "__name__=m a=t exported_a=x ");
         assert_eq!(merged(&exposed, &target, true), "__name__=m a=x ");
     }
 
     #[test]
-    fn an_empty_exposed_label_keeps_the_targets_label_away_only_if_honoured() {
+    fn empty_exposed_label_wins_only_with_honor_labels() {
         let (exposed, target) = ([("__name__", "m"), ("instance", "")], [("instance", "i")]);
         assert_eq!(merged(&exposed, &target, false), "__name__=m instance=i ");
         assert_eq!(merged(&exposed, &target, true), "__name__=m ");
     }
 
     #[test]
-    fn type_and_unit_are_labels_that_win_over_exposed_ones() {
+    fn type_and_unit_labels_override_exposed_labels() {
         let exposed = [("__name__", "m"), ("__type__", "x"), ("__unit__", "y"), ("a", "1")];
         for honor in [false, true] {
             let of = |kind, unit| merged_with(Schema::new(kind, unit), &exposed, &[("job", "j")], honor);
@@ -224,13 +224,13 @@ mod tests {
             assert_eq!(
                 of(MetricType::Unknown, ""),
                 "__name__=m __type__=x __unit__=y a=1 job=j ",
-                "unknown is no type"
+                "an unknown type adds no label"
             );
         }
     }
 
     #[test]
-    fn chains_of_exported_come_out_as_in_prometheus() {
+    fn exported_prefix_chains_match_prometheus() {
         // (exposed, target, merged): what Prometheus' own tests of conflicting prefixed labels expect.
         let cases: [(&[&str], &[&str], &str); 5] = [
             (&["foo"], &["foo"], "exported_foo=e:foo foo=t:foo "),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_judged_by_the_scheme() {
+    fn names_are_validated_by_scheme() {
         let legacy = Rules::default();
         let utf8 = Rules { names: NameValidation::Utf8, ..Rules::default() };
         type Pairs<'a> = &'a [(&'a str, &'a str)];
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_count_what_comes_out() {
+    fn label_limits_apply_to_merged_labels() {
         let labels = [("__name__", "metric"), ("name", "value")];
         let rules = |labels, name, value| Rules {
             label_limit: labels,

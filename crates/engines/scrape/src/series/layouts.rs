@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_chunks_with_a_row_of_which_something_else_is_said_are_new() {
+    fn metadata_change_replaces_only_affected_chunks() {
         let before = layout(&[&["a", "b"], &["c"], &["d", "e"]]);
         let family = |name: &str| Metadata { family: name.into(), ..Metadata::default() }.shared();
         let after = retold(&before, &[(1, family("b")), (4, family("e"))]);
@@ -174,12 +174,12 @@ mod tests {
         assert_eq!(
             told(&retold(&after, &[(0, family("a"))]))[1],
             Some("b".to_owned()),
-            "what was said of others stays"
+            "the metadata of other rows is kept"
         );
     }
 
     #[test]
-    fn small_neighbours_are_put_together_where_there_are_too_many() {
+    fn small_adjacent_chunks_are_merged_when_too_many() {
         let names: Vec<String> = (0..600).map(|n| format!("m{n}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut pieces: Vec<&[&str]> = names[..300].chunks(10).collect();
@@ -189,10 +189,10 @@ mod tests {
         assert_eq!(
             after.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
             [250, 50, 300],
-            "25 crumbs, 5 crumbs, and a large one"
+            "25 small chunks, 5 small chunks, and one large chunk"
         );
         assert!(after.iter().map(|series| series.metric_name()).eq(names.iter().copied()));
         let few = repacked(Layout::clone(&layout(&pieces[..16])));
-        assert_eq!(few.chunks().len(), 16, "not too many");
+        assert_eq!(few.chunks().len(), 16, "few chunks are not merged");
     }
 }

@@ -126,7 +126,7 @@ impl Appender<'_> {
     /// Handles a new series that duplicates `row` under another text.
     fn second_spelling(&mut self, number: u32, row: u32) {
         self.counts.duplicates += 1;
-        self.note_bad(row, "the target exposes it more than once");
+        self.note_bad(row, "exposed more than once by the target");
         // Rows beyond the layout are renumbered at the commit, so their aliases are learned again in the next
         // scrape.
         if (row as usize) < self.rows {

@@ -8,16 +8,20 @@ use model::{
 
 /// Name, help and unit, in the order of [`Report`]'s fields. The last three only with `extra_metrics`.
 const SERIES: [(&str, &str, &str); 8] = [
-    ("up", "Whether the last scrape of the target was good: 1, or 0 if it failed.", "targets"),
-    ("scrape_duration_seconds", "How long the last scrape took.", "seconds"),
-    ("scrape_samples_scraped", "Samples that the target exposed in the last scrape.", "samples"),
-    ("scrape_samples_post_metric_relabeling", "Samples that were left after relabelling.", "samples"),
-    ("scrape_series_added", "Series that the scrape before did not have.", "series"),
-    ("scrape_timeout_seconds", "How long a scrape of the target may take.", "seconds"),
-    ("scrape_sample_limit", "How many samples a scrape may bring; 0 if there is no limit.", "samples"),
+    ("up", "Whether the last scrape of the target succeeded (1) or failed (0).", "targets"),
+    ("scrape_duration_seconds", "Duration of the last scrape.", "seconds"),
+    ("scrape_samples_scraped", "Number of samples that the target exposed in the last scrape.", "samples"),
+    (
+        "scrape_samples_post_metric_relabeling",
+        "Number of samples remaining after metric relabeling.",
+        "samples",
+    ),
+    ("scrape_series_added", "Number of series that were not in the previous scrape.", "series"),
+    ("scrape_timeout_seconds", "Configured scrape timeout of the target.", "seconds"),
+    ("scrape_sample_limit", "Configured sample limit of the target; 0 means no limit.", "samples"),
     (
         "scrape_body_size_bytes",
-        "Size of the last body; -1 if it was larger than allowed, 0 if the scrape failed otherwise.",
+        "Size of the last response body; -1 if it exceeded the limit, 0 if the scrape failed otherwise.",
         "bytes",
     ),
 ];
@@ -163,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_has_five_series_or_eight() {
+    fn report_has_five_series_or_eight_with_extra_metrics() {
         let of = |extra| {
             let batch = ReportSeries::new(1, &labels(), extra, false).batch(1000, &REPORT);
             batch
@@ -179,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn every_report_has_the_same_layout_with_the_targets_labels() {
+    fn reports_share_one_layout_with_target_labels() {
         let mut series = ReportSeries::new(7, &labels(), false, false);
         let (one, two) = (series.batch(1, &REPORT), series.batch(2, &REPORT));
         assert!(Arc::ptr_eq(&one.layout, &two.layout));
@@ -191,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn report_series_say_what_they_are_only_if_they_are_asked() {
+    fn report_series_have_metadata_only_when_enabled() {
         let told = |metadata| {
             let series = ReportSeries::new(1, &labels(), true, metadata);
             series
@@ -205,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_end_once() {
+    fn report_series_go_stale_once() {
         let mut series = ReportSeries::new(7, &labels(), false, false);
         assert!(series.end(1).is_none(), "there was no report");
         series.batch(1, &REPORT);

@@ -18,9 +18,9 @@ const LATE_AFTER_MS: i64 = 60 * 60 * 1000;
 /// Returns the reason if `timestamp` is out of bounds for a scrape at `now`.
 fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
     if timestamp > now.saturating_add(MAX_AHEAD_MS) {
-        Some("its timestamp is more than 10 minutes in the future")
+        Some("timestamp is more than 10 minutes in the future")
     } else if timestamp < now.saturating_sub(MAX_AGE_MS) {
-        Some("its timestamp is more than a year in the past; check the target's clock and timestamp unit")
+        Some("timestamp is more than a year in the past; check the target's clock and timestamp unit")
     } else {
         None
     }
@@ -80,9 +80,9 @@ impl Appender<'_> {
         let (counter, why) = if let Some(why) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, why)
         } else if timestamp < last.at {
-            (&mut self.counts.out_of_order, "its timestamp is before that of its last sample")
+            (&mut self.counts.out_of_order, "timestamp is out of order")
         } else if timestamp == last.at && bits != last.bits {
-            (&mut self.counts.duplicates, "it has another value than before and the same timestamp")
+            (&mut self.counts.duplicates, "duplicate timestamp with a different value")
         } else {
             columns.stamps[at] = Stamp { at: timestamp, bits };
             // This sample was already forwarded. Repeating it once it is late would only cause rejections.
@@ -114,7 +114,7 @@ impl Appender<'_> {
         self.columns.families.stay(self.next);
         let Some(timestamp) = timestamp else {
             self.counts.duplicates += 1;
-            return self.note_bad(row, "the target exposes it more than once");
+            return self.note_bad(row, "exposed more than once by the target");
         };
         self.counts.taken += 1;
         let at = row as usize;
@@ -125,14 +125,14 @@ impl Appender<'_> {
         let (counter, why) = if let Some(why) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, why)
         } else if timestamp < last.at {
-            (&mut self.counts.out_of_order, "its timestamp is before that of its last sample")
+            (&mut self.counts.out_of_order, "timestamp is out of order")
         } else if timestamp > last.at {
             let stamp = Stamp { at: timestamp, bits };
             columns.extras.push(Extra { row, stamp, value, histogram: None });
             columns.last.insert(row, stamp);
             return;
         } else if bits != last.bits {
-            (&mut self.counts.duplicates, "the target exposes it with two values of one timestamp")
+            (&mut self.counts.duplicates, "exposed with two different values for one timestamp")
         } else {
             return;
         };
@@ -152,7 +152,7 @@ impl Appender<'_> {
                 columns.stamps[row] = *last;
                 columns.omitted.push(row as u32);
                 self.counts.out_of_order += 1;
-                self.note_bad(row as u32, "it has had a later timestamp before");
+                self.note_bad(row as u32, "the series already has a sample with a later timestamp");
             }
         }
         self.target.stamps = Some(before);

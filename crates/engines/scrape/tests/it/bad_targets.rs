@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::support::{Bench, PROTOBUF, TEXT, fixed, target};
 
 #[tokio::test]
-async fn targets_that_never_come_to_an_end_hold_up_nobody() {
+async fn hanging_targets_do_not_block_others() {
     let hang = target(|mut stream| async move {
         stream.read_u8().await.ok()?;
         std::future::pending().await
@@ -34,18 +34,18 @@ async fn targets_that_never_come_to_an_end_hold_up_nobody() {
     for address in [hang.await, head, body] {
         let bench = Bench::start(&address, Rules::default()).await;
         bench.others_go_on(5).await;
-        assert_eq!(bench.statuses().0.health, Health::Unknown, "its one scrape has gone on all the while");
+        assert_eq!(bench.statuses().0.health, Health::Unknown, "the first scrape must still be running");
         bench.engine.stop(Ending::Continued).await;
     }
 }
 
 #[tokio::test]
-async fn labels_of_a_megabyte_are_taken_or_refused_as_the_limit_says() {
+async fn megabyte_labels_obey_length_limit() {
     let value = "x".repeat(1_000_000);
     let body = format!("m{{a=\"{value}\"}} 1\nm{{a=\"y\"}} 2\n");
     let address = fixed(TEXT, body).await;
     let bench = Bench::start(&address, Rules::default()).await;
-    bench.until("a good scrape", |bad, _| bad.health == Health::Up).await;
+    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     assert_eq!(bench.statuses().0.samples, 2);
     let bench = Bench::start(&address, Rules { label_value_length_limit: 100, ..Rules::default() }).await;
     let error = bench.error().await;
@@ -56,11 +56,11 @@ async fn labels_of_a_megabyte_are_taken_or_refused_as_the_limit_says() {
 }
 
 #[tokio::test]
-async fn duplicates_and_times_out_of_range_are_counted_and_the_rest_is_taken() {
+async fn duplicates_and_out_of_bounds_samples_are_counted() {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let body = format!("a 1\na 2\nb 1 9223372036854775807\nc 3\nd 4 {now}\nd 5 {now}\ne 6 1\n");
     let bench = Bench::start(&fixed(TEXT, body).await, Rules::default()).await;
-    bench.until("a good scrape", |bad, _| bad.health == Health::Up).await;
+    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     let batch = bench.sink.0.lock()[0].clone();
     let taken: Vec<_> =
         batch.iter().map(|(series, _, value)| (series.metric_name().to_owned(), value)).collect();
@@ -72,7 +72,7 @@ async fn duplicates_and_times_out_of_range_are_counted_and_the_rest_is_taken() {
 }
 
 #[tokio::test]
-async fn no_number_that_a_target_gives_is_a_marker() {
+async fn exposed_nans_are_never_stale_markers() {
     let gauge = |name: &str, bits: u64| MetricFamily {
         name: name.to_owned(),
         r#type: MetricType::Gauge as i32,
@@ -87,7 +87,7 @@ async fn no_number_that_a_target_gives_is_a_marker() {
         .flat_map(|(n, bits)| gauge(&format!("g{n}"), *bits).encode_length_delimited_to_vec())
         .collect();
     let bench = Bench::start(&fixed(PROTOBUF, body).await, Rules::default()).await;
-    bench.until("a good scrape", |bad, _| bad.health == Health::Up).await;
+    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     let batch = bench.sink.0.lock()[0].clone();
     assert_eq!(batch.values.iter().map(|value| value.to_bits()).collect::<Vec<_>>(), [NORMAL_NAN_BITS; 4]);
 }

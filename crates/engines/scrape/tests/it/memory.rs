@@ -18,8 +18,8 @@ const OTHERS: u64 = 1 << 20;
 
 /// Scrapes each oversized body in turn in an otherwise idle process, and checks the peak memory of each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs alone, started by the test below"]
-async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
+#[ignore = "run in a separate process by memory_is_bounded"]
+async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
     let line = b"a_metric_with_a_rather_long_name{and=\"a label\"} 1\n".repeat(1000);
     let bomb = gzip(&b"# a comment that is repeated again and again\n".repeat(80_000));
     let series: Vec<u8> = (0..120_000).flat_map(|n| format!("m{n} 1\n").into_bytes()).collect();
@@ -28,11 +28,11 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
     let message = vec![0x80, 0x80, 0x80, 0x64];
     let large = format!("body size limit exceeded: {LIMIT} bytes or more (--scrape.max-body-size)");
     let bad = [
-        ("a bomb", fixed(gzipped, bomb).await, large.clone()),
+        ("gzip bomb", fixed(gzipped, bomb).await, large.clone()),
         (
-            "a bomb of series",
+            "gzip bomb of series",
             fixed(gzipped, gzip(&series)).await,
-            format!("new series, histograms and exemplars take more than {LIMIT} bytes of memory"),
+            format!("new series, histograms and exemplars exceed the memory limit of {LIMIT} bytes"),
         ),
         ("endless text", endless(TEXT, Vec::new(), line.clone()).await, large.clone()),
         ("endless OpenMetrics", endless(OPEN_METRICS, Vec::new(), line).await, large.clone()),
@@ -59,7 +59,7 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
         let grown = peak().saturating_sub(before);
         assert!(
             grown <= 2 * LIMIT + OTHERS,
-            "{name}: {} KiB with a bound of {} KiB",
+            "{name}: used {} KiB with a limit of {} KiB",
             grown >> 10,
             LIMIT >> 10
         );
@@ -69,7 +69,7 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
 /// Runs the test above in its own process, so that the memory of other tests is not measured.
 #[test]
 fn memory_is_bounded() {
-    let alone = ["--ignored", "--exact", "memory::bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory"];
+    let alone = ["--ignored", "--exact", "memory::oversized_bodies_stop_at_limit_with_bounded_memory"];
     let output = std::process::Command::new(std::env::current_exe().unwrap()).args(alone).output().unwrap();
     let told = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && told.contains("1 passed"), "{told}");

@@ -19,7 +19,7 @@ fn body(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// Feeds a body in pieces of `piece` bytes. Returns whether it was accepted, and the counts.
+/// Feeds a body in chunks of the given size. Returns whether it was accepted, and the counts.
 fn scrape(target: &mut TargetSeries, scratch: &mut Scratch, body: &[u8], piece: usize) -> (bool, Counts) {
     let mut session = target.begin(1_795_180_000_000, Format::PrometheusText, scratch);
     for bytes in body.chunks(piece) {
@@ -34,7 +34,7 @@ fn scrape(target: &mut TargetSeries, scratch: &mut Scratch, body: &[u8], piece: 
 }
 
 #[test]
-fn bodies_get_the_verdict_of_prometheus() {
+fn results_match_prometheus() {
     let labels: Labels = [("job", "j")].into_iter().collect();
     let mut scratch = Scratch::default();
     let (mut cases, mut good) = (0, 0);
@@ -58,5 +58,5 @@ fn bodies_get_the_verdict_of_prometheus() {
         cases += 1;
         good += usize::from(up);
     }
-    assert_eq!((cases, good), (1499, 296), "the table is whole");
+    assert_eq!((cases, good), (1499, 296), "the table must be complete");
 }

@@ -41,7 +41,7 @@ fn open(directory: &Path, now: Instant) -> Files {
 }
 
 #[test]
-fn only_the_file_of_a_buffered_line_is_read_again_after_a_crash() {
+fn only_the_file_with_a_buffered_line_is_reread_after_crash() {
     let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
     std::fs::write(directory.path().join("job.log"), "held\n").unwrap();
     std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
@@ -53,7 +53,7 @@ fn only_the_file_of_a_buffered_line_is_read_again_after_a_crash() {
 }
 
 #[test]
-fn a_paused_file_is_not_read_until_it_resumes_and_other_files_are() {
+fn paused_file_waits_while_other_files_are_read() {
     let (directory, mut now) = (tempfile::tempdir().unwrap(), Instant::now());
     let backlog = format!("held\n{}", format!("{}\n", "x".repeat(99)).repeat(5000));
     std::fs::write(directory.path().join("job.log"), backlog).unwrap();
@@ -64,7 +64,7 @@ fn a_paused_file_is_not_read_until_it_resumes_and_other_files_are() {
     };
     round();
     let first = stage.sink.lines().len();
-    assert!((1..2000).contains(&first), "{first} lines are one piece");
+    assert!((1..2000).contains(&first), "expected one piece, got {first} lines");
     std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
     assert!(!round().is_zero(), "a paused file does not cause a busy loop");
     assert_eq!(stage.sink.lines()[first..], ["delivered"]);

@@ -51,7 +51,7 @@ fn overwriting_a_footer_does_not_repeat_a_large_file() {
 }
 
 #[test]
-fn rotated_targets_with_new_inodes_are_not_read_again() {
+fn rotated_targets_with_new_inodes_are_not_reread() {
     let mut scene = Scene::new();
     (scene.with_older, scene.header) = (true, header());
     for _ in 0..3 {
@@ -106,7 +106,7 @@ fn a_new_file_with_the_same_header_is_read_from_its_start() {
 }
 
 #[test]
-fn files_with_the_same_header_that_were_rotated_while_stopped_are_read() {
+fn same_header_files_rotated_while_stopped_are_read() {
     for read_lines in [0, 5] {
         let mut scene = Scene::new();
         scene.header = header();
@@ -140,7 +140,7 @@ fn a_truncation_is_detected_under_backpressure() {
 }
 
 #[test]
-fn a_short_file_that_is_recreated_with_the_same_content_is_read_again() {
+fn short_file_recreated_with_same_content_is_reread() {
     let mut scene = Scene::new();
     scene.append("done\n");
     read(&mut scene);
@@ -168,7 +168,7 @@ fn a_numbered_target_with_the_same_header_is_read() {
 }
 
 #[test]
-fn a_copy_that_is_found_before_the_truncation_is_not_read_again() {
+fn copy_found_before_truncation_is_not_reread() {
     // The log may be written between the copy and the truncation.
     for (lines, late_lines) in [(3, 0), (100, 0), (100, 3)] {
         let mut scene = Scene::new();
@@ -191,7 +191,7 @@ fn a_copy_that_is_found_before_the_truncation_is_not_read_again() {
 }
 
 #[test]
-fn a_neighbour_is_not_read_when_the_target_is_recreated() {
+fn neighbor_is_not_read_when_target_is_recreated() {
     for (name, is_older) in [("app.log_8443", true), ("app.log_8443", false), ("app.log.2", true)] {
         let mut scene = Scene::new();
         if is_older {
@@ -210,7 +210,7 @@ fn a_neighbour_is_not_read_when_the_target_is_recreated() {
 }
 
 #[test]
-fn a_neighbour_with_the_same_header_is_not_read_when_the_target_is_truncated() {
+fn same_header_neighbor_is_not_read_when_target_is_truncated() {
     for read_lines in [0, 2] {
         let mut scene = Scene::new();
         scene.header = header();
@@ -310,7 +310,7 @@ fn the_copy_of_a_file_that_was_empty_at_the_last_poll_is_read() {
 }
 
 #[test]
-fn the_copy_of_a_file_that_was_empty_is_not_read_before_the_truncation() {
+fn copy_of_previously_empty_file_waits_for_truncation() {
     let mut scene = Scene::new();
     scene.append("");
     read(&mut scene);
@@ -325,7 +325,7 @@ fn the_copy_of_a_file_that_was_empty_is_not_read_before_the_truncation() {
 }
 
 #[test]
-fn the_archive_of_an_open_file_that_was_empty_at_the_last_poll_is_not_read() {
+fn archive_of_previously_empty_open_file_is_not_read() {
     rotate_between_polls(|scene| {
         scene.rename();
         scene.append("");

@@ -8,7 +8,7 @@ use tail::{Files, Options, Target};
 use crate::support::{Deaf, Sink};
 
 #[test]
-fn the_more_files_grow_the_later_the_next_round_comes_up_to_a_second() {
+fn poll_delay_grows_with_active_files_up_to_one_second() {
     for (count, millis) in [(1, 250), (25, 250), (50, 500), (200, 1000)] {
         let folder = tempfile::tempdir().unwrap();
         let target = |number| {
@@ -21,6 +21,10 @@ fn the_more_files_grow_the_later_the_next_round_comes_up_to_a_second() {
         files.follow((0..count).map(target), now);
         let pause = files.round(now, &sink, &mut Deaf);
         assert_eq!((pause, sink.lines().len()), (Duration::from_millis(millis), count));
-        assert_eq!(files.round(now + pause, &sink, &mut Deaf), Duration::from_millis(250), "none has grown");
+        assert_eq!(
+            files.round(now + pause, &sink, &mut Deaf),
+            Duration::from_millis(250),
+            "no file has grown"
+        );
     }
 }

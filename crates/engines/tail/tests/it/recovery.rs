@@ -87,7 +87,7 @@ fn every_copy_is_read() {
 }
 
 #[test]
-fn delayed_compression_with_a_new_modification_time_does_not_reorder_files() {
+fn delayed_compression_with_new_mtime_keeps_file_order() {
     // Nothing identifies the archive of a file that was empty, so that case is left out.
     rotate_unobserved(&[(0, 1), (30, 1), (30, 2), (30, 4)], |scene| {
         scene.rename();
@@ -96,7 +96,7 @@ fn delayed_compression_with_a_new_modification_time_does_not_reorder_files() {
 }
 
 #[test]
-fn a_file_that_was_empty_at_the_stop_is_found_under_a_name_with_a_date() {
+fn file_empty_at_shutdown_is_found_under_a_dated_name() {
     let mut scene = Scene::new();
     if fs::metadata(scene.folder.path()).unwrap().created().is_err() {
         return println!("skipped: the file system does not record creation times");

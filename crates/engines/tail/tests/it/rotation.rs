@@ -8,12 +8,12 @@ use crate::support::Scene;
 fn check_once(scene: &Scene) {
     scene.check();
     let lines = scene.sink.lines();
-    assert!(lines.is_sorted(), "out of order or doubled: {lines:?}");
+    assert!(lines.is_sorted(), "out of order or duplicated: {lines:?}");
     assert_eq!(lines.len(), scene.sink.unique().len());
 }
 
 #[test]
-fn a_line_comes_when_it_has_an_end() {
+fn line_is_forwarded_once_it_is_terminated() {
     let mut scene = Scene::new();
     scene.append("a\nb");
     scene.round();
@@ -24,7 +24,7 @@ fn a_line_comes_when_it_has_an_end() {
 }
 
 #[test]
-fn the_last_line_of_a_file_that_is_gone_needs_no_end() {
+fn unterminated_last_line_of_deleted_file_is_forwarded() {
     let mut scene = Scene::new();
     scene.append("a\nb");
     scene.round();
@@ -37,7 +37,7 @@ fn the_last_line_of_a_file_that_is_gone_needs_no_end() {
 }
 
 #[test]
-fn what_is_written_before_and_after_a_rotation_comes_once() {
+fn lines_around_a_rotation_arrive_once() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -51,7 +51,7 @@ fn what_is_written_before_and_after_a_rotation_comes_once() {
 }
 
 #[test]
-fn files_that_came_and_went_between_two_looks_are_read() {
+fn files_created_and_rotated_between_polls_are_read() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -66,7 +66,7 @@ fn files_that_came_and_went_between_two_looks_are_read() {
 }
 
 #[test]
-fn rotations_while_nobody_reads_cost_nothing() {
+fn rotations_while_stopped_lose_nothing() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -84,7 +84,7 @@ fn rotations_while_nobody_reads_cost_nothing() {
 }
 
 #[test]
-fn a_file_that_is_copied_and_emptied_is_read_to_its_end_in_the_copy() {
+fn copytruncate_remainder_is_read_from_the_copy() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -100,7 +100,7 @@ fn a_file_that_is_copied_and_emptied_is_read_to_its_end_in_the_copy() {
 }
 
 #[test]
-fn a_file_that_is_emptied_and_written_again_to_the_same_length_is_another() {
+fn file_truncated_and_rewritten_to_same_length_is_new() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -115,7 +115,7 @@ fn a_file_that_is_emptied_and_written_again_to_the_same_length_is_another() {
 }
 
 #[test]
-fn a_file_that_is_replaced_by_a_longer_one_is_read_to_its_end_at_once() {
+fn file_replaced_by_a_longer_one_is_read_immediately() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.append("no end");
@@ -130,7 +130,7 @@ fn a_file_that_is_replaced_by_a_longer_one_is_read_to_its_end_at_once() {
 }
 
 #[test]
-fn old_files_of_before_the_first_start_are_left_alone() {
+fn files_rotated_before_first_start_are_ignored() {
     let mut scene = Scene::new();
     scene.append("old\n");
     scene.rename();
@@ -140,7 +140,7 @@ fn old_files_of_before_the_first_start_are_left_alone() {
 }
 
 #[test]
-fn from_the_end_means_old_lines_only() {
+fn from_end_skips_only_existing_lines() {
     let mut scene = Scene::new();
     scene.append("old\npart");
     scene.options.from_end = true;
@@ -154,7 +154,7 @@ fn from_the_end_means_old_lines_only() {
 }
 
 #[test]
-fn lines_that_were_lost_come_again() {
+fn lost_lines_are_resent() {
     let mut scene = Scene::new();
     scene.write(10);
     scene.round();
@@ -168,7 +168,7 @@ fn lines_that_were_lost_come_again() {
 }
 
 #[test]
-fn without_room_nothing_is_read() {
+fn nothing_is_read_under_backpressure() {
     let mut scene = Scene::new();
     scene.sink.set_full(true);
     scene.write(10);
@@ -183,7 +183,7 @@ fn without_room_nothing_is_read() {
 }
 
 #[test]
-fn a_long_line_comes_in_parts() {
+fn overlong_line_is_split() {
     let mut scene = Scene::new();
     let long = "ü".repeat(1_300_000);
     scene.append(&format!("a\n{long}\nb\n"));
@@ -194,7 +194,7 @@ fn a_long_line_comes_in_parts() {
 }
 
 #[test]
-fn a_line_of_the_longest_length_comes_whole_and_alone() {
+fn line_of_maximum_length_is_not_split() {
     let mut scene = Scene::new();
     scene.append(&format!("{}\r\nb\n", "x".repeat(1 << 20)));
     scene.round();
@@ -202,7 +202,7 @@ fn a_line_of_the_longest_length_comes_whole_and_alone() {
 }
 
 #[test]
-fn a_copy_that_was_made_while_nobody_read_is_no_new_file_though_the_pattern_takes_it() {
+fn copy_made_while_stopped_is_not_reread_as_a_new_target() {
     let mut scene = Scene::new();
     scene.with_older = true;
     // Repeat, because the result once depended on the polling order of the paths.
@@ -221,11 +221,11 @@ fn a_copy_that_was_made_while_nobody_read_is_no_new_file_though_the_pattern_take
 }
 
 #[test]
-fn what_is_no_log_file_is_named() {
+fn unreadable_paths_are_reported() {
     let mut scene = Scene::new();
     std::fs::create_dir(scene.log()).unwrap();
     scene.round();
-    assert_eq!(scene.trouble().unwrap(), "it is a folder");
+    assert_eq!(scene.trouble().unwrap(), "the path is a directory");
     std::fs::remove_dir(scene.log()).unwrap();
     std::os::unix::fs::symlink(scene.log(), scene.log()).unwrap();
     scene.round();
@@ -242,7 +242,7 @@ fn what_is_no_log_file_is_named() {
 }
 
 #[test]
-fn packed_files_are_read_once() {
+fn compressed_files_are_read_once() {
     let mut scene = Scene::new();
     scene.append("a\nb");
     scene.rename();
@@ -262,7 +262,7 @@ fn packed_files_are_read_once() {
 }
 
 #[test]
-fn the_good_beginning_of_a_broken_packed_file_comes_once() {
+fn valid_prefix_of_corrupt_archive_is_read_once() {
     let mut scene = Scene::new();
     scene.write(20_000);
     scene.rename();
@@ -285,7 +285,7 @@ fn the_good_beginning_of_a_broken_packed_file_comes_once() {
 }
 
 #[test]
-fn a_copy_of_a_short_file_is_no_new_file_though_the_pattern_takes_it() {
+fn copy_of_short_file_is_not_reread_as_a_new_target() {
     let mut scene = Scene::new();
     scene.with_older = true;
     for _ in 0..12 {
@@ -300,7 +300,7 @@ fn a_copy_of_a_short_file_is_no_new_file_though_the_pattern_takes_it() {
 }
 
 #[test]
-fn a_path_that_leads_nowhere_for_a_moment_is_the_same_log_afterwards() {
+fn briefly_missing_path_continues_as_the_same_log() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -323,7 +323,7 @@ fn a_path_that_leads_nowhere_for_a_moment_is_the_same_log_afterwards() {
 }
 
 #[test]
-fn a_file_that_came_and_went_after_the_last_one_was_finished_is_read() {
+fn file_rotated_after_previous_one_finished_is_read() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -342,7 +342,7 @@ fn a_file_that_came_and_went_after_the_last_one_was_finished_is_read() {
 }
 
 #[test]
-fn a_path_that_leads_nowhere_when_the_reader_starts_is_followed_later() {
+fn path_missing_at_startup_is_followed_later() {
     let mut scene = Scene::new();
     scene.write(100);
     scene.round();
@@ -366,7 +366,7 @@ fn a_path_that_leads_nowhere_when_the_reader_starts_is_followed_later() {
 }
 
 #[test]
-fn a_log_behind_a_link_is_rotated_where_it_lies() {
+fn symlinked_log_is_rotated_in_its_target_directory() {
     let mut scene = Scene::new();
     let log = scene.log();
     let real = scene.folder.path().join("real");
@@ -390,7 +390,7 @@ fn a_log_behind_a_link_is_rotated_where_it_lies() {
 }
 
 #[test]
-fn a_renamed_file_is_read_as_long_as_no_other_one_comes() {
+fn renamed_file_is_read_until_a_new_file_appears() {
     let mut scene = Scene::new();
     scene.write(10);
     scene.round();
@@ -406,7 +406,7 @@ fn a_renamed_file_is_read_as_long_as_no_other_one_comes() {
 }
 
 #[test]
-fn the_last_words_of_a_deleted_file_come_though_it_is_no_longer_wanted() {
+fn last_line_of_deleted_file_arrives_after_target_removal() {
     let mut scene = Scene::new();
     scene.append("a\npanic");
     scene.round();

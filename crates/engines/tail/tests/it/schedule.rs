@@ -80,11 +80,11 @@ fn play(seed: u64) {
     scene.round();
     scene.check();
     assert_eq!(scene.sink.headers(), scene.headers_written);
-    assert!(!scene.sink.unique().contains_key("foreign"), "a line of another file has arrived");
+    assert!(!scene.sink.unique().contains_key("foreign"), "received a line from another file");
 }
 
 #[test]
-fn every_line_comes_and_again_only_as_it_was() {
+fn every_line_arrives_and_duplicates_are_identical() {
     if let Some(seed) = std::env::var("TAIL_SEED").ok().and_then(|seed| seed.parse().ok()) {
         return play(seed);
     }

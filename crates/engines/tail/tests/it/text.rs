@@ -33,7 +33,7 @@ fn the_configured_encoding_is_not_a_problem() {
 }
 
 #[test]
-fn a_progress_bar_is_no_longer_reported_when_its_line_ends() {
+fn progress_bar_problem_clears_when_its_line_ends() {
     let mut scene = Scene::new();
     scene.append("10%\r20%");
     scene.round();

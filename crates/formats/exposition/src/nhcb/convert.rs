@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_lose_what_is_in_those_below_them() {
+    fn cumulative_counts_become_bucket_deltas() {
         let histogram = converted(&[(0.5, 1.0), (1.0, 4.0), (f64::INFINITY, 6.0)], Some(6.0)).unwrap();
         assert_eq!((histogram.schema, &*histogram.custom_values), (-53, &[0.5, 1.0][..]));
         assert_eq!(*histogram.positive_spans, [Span { offset: 0, length: 3 }]);
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_infinite_bucket_and_the_count_stand_in_for_each_other() {
+    fn inf_bucket_and_count_default_to_each_other() {
         let whole = converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], Some(6.0));
         assert_eq!(converted(&[(1.0, 4.0)], Some(6.0)), whole);
         assert_eq!(converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], None), whole);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn long_runs_of_empty_buckets_are_left_out() {
+    fn long_runs_of_empty_buckets_are_omitted() {
         let buckets: Vec<(f64, f64)> = [0, 3, 3, 3, 4, 4, 4, 4, 5]
             .iter()
             .zip(0..)
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_that_are_not_whole_make_a_float_histogram() {
+    fn fractional_counts_yield_float_histogram() {
         let histogram = converted(&[(1.0, 0.5), (2.0, 0.5), (3.0, 2.0)], Some(2.0)).unwrap();
         assert_eq!(
             histogram.counts,
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn order_and_repetition_do_not_matter() {
+    fn bucket_order_and_duplicates_are_ignored() {
         let sorted = converted(&[(1.0, 1.0), (2.0, 2.0), (3.0, 3.0)], Some(3.0));
         assert_eq!(
             converted(&[(3.0, 3.0), (1.0, 1.0), (2.0, 2.0), (1.0, 9.0), (2.0, 0.0)], Some(3.0)),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_histogram_is_refused() {
+    fn invalid_histograms_are_rejected() {
         let le = |le: &str| le.into();
         type Case<'a> = (&'a [(f64, f64)], Option<f64>, ConvertError);
         let cases: [Case<'_>; 7] = [
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cleared_one_knows_nothing_of_the_last() {
+    fn clear_resets_all_state() {
         let mut classic = ClassicHistogram::default();
         classic.bucket(2.0, -1.0);
         classic.count(9.0);

@@ -48,14 +48,14 @@ fn converted(body: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_lines_of_a_histogram_become_one() {
+fn classic_series_become_one_histogram() {
     assert_eq!(converted(LATENCY), [CONVERTED]);
     let bare = LATENCY.replace("{a=\"b\"}", "").replace("a=\"b\",", "");
     assert_eq!(converted(&bare), [CONVERTED.replace("{a=b}", "")]);
 }
 
 #[test]
-fn classic_series_are_kept_if_asked_for() {
+fn classic_series_are_kept_when_configured() {
     let mut target = Target { keep: true, ..Target::default() };
     target.scrape(LATENCY).unwrap();
     let classic = [
@@ -69,7 +69,7 @@ fn classic_series_are_kept_if_asked_for() {
 }
 
 #[test]
-fn each_label_set_is_a_histogram_of_its_own() {
+fn each_label_set_is_a_separate_histogram() {
     let body = "# TYPE h histogram\nh_bucket{a=\"1\",le=\"1\"} 1\nh_count{a=\"1\"} 1\nh_bucket{le=\"1\",a=\"2\"} 2\nh_count{a=\"2\"} 2\nh_sum 9\n";
     let expected = [
         "h{a=1} schema -53 sum 0 count 1 zero 0 [0:1] [1] [] [] bounds [1.0]",
@@ -80,7 +80,7 @@ fn each_label_set_is_a_histogram_of_its_own() {
 }
 
 #[test]
-fn what_is_no_line_of_a_histogram_is_told_as_it_is() {
+fn non_histogram_lines_pass_through() {
     let body = "\
 x_count 1
 # TYPE x gauge
@@ -110,7 +110,7 @@ s_sum 8
 }
 
 #[test]
-fn a_histogram_ends_with_another_series_or_a_comment() {
+fn histogram_ends_at_other_series_or_comment() {
     let sum_of = |body: &str| -> Vec<String> {
         converted(body).iter().map(|line| line.split(" zero").next().unwrap().to_owned()).collect()
     };
@@ -124,7 +124,7 @@ fn a_histogram_ends_with_another_series_or_a_comment() {
     assert_eq!(
         sum_of(&format!("{start}h 5\nh_count 2\n")),
         ["h 5", "h schema -53 sum 0 count 2"],
-        "the same labels are no other series"
+        "a line with the same labels does not end the histogram"
     );
     assert_eq!(
         sum_of(&format!("{start}h_bucket{{le=\"x\"}} 5\nh_count 2\n")),
@@ -133,7 +133,7 @@ fn a_histogram_ends_with_another_series_or_a_comment() {
 }
 
 #[test]
-fn what_cannot_be_converted_is_counted_and_its_classic_series_stay() {
+fn failed_conversion_is_counted_and_keeps_classic_series() {
     let falling = LATENCY.replace("} 3", "} 0");
     let total_too_low = "# TYPE h histogram\nh_bucket{le=\"1\"} 3\nh_count 2\nh_sum{a=\"1\"} 0\n";
     for (body, told) in [(&*falling, 0), (total_too_low, 1)] {
@@ -141,14 +141,14 @@ fn what_cannot_be_converted_is_counted_and_its_classic_series_stay() {
             let mut target = Target { keep, ..Target::default() };
             assert_eq!(target.scrape(body), Ok(1));
             let histograms = target.lines().iter().filter(|line| line.contains("schema")).count();
-            assert_eq!(histograms, told, "the next histogram is not swallowed");
+            assert_eq!(histograms, told, "the next histogram is still emitted");
             assert_eq!(target.lines().len() > told, keep);
         }
     }
 }
 
 #[test]
-fn timestamps_are_those_of_the_histograms_lines() {
+fn histogram_uses_timestamp_of_its_own_lines() {
     let body = "# TYPE h histogram\nh_bucket{le=\"1\"} 1 70\nh_count 1 70\nother 1 99\n";
     assert_eq!(
         converted(body),
@@ -157,7 +157,7 @@ fn timestamps_are_those_of_the_histograms_lines() {
 }
 
 #[test]
-fn names_may_need_quotes() {
+fn quoted_names_are_supported() {
     let body = "# TYPE \"my.\\\"lat\" histogram\n{\"my.\\\"lat_bucket\",\"x.y\"=\"\\n\",le=\"1\"} 1\n{\"my.\\\"lat_count\",\"x.y\"=\"\\n\"} 1\n";
     let mut target = Target::default();
     for learnt in [1, 0] {
@@ -171,7 +171,7 @@ fn names_may_need_quotes() {
 }
 
 #[test]
-fn a_second_scrape_recognises_everything_where_it_is_expected() {
+fn second_scrape_finds_lines_at_cached_positions() {
     let body = |n: u32| {
         LATENCY.replace("} 4", &format!("}} {n}"))
             + "# TYPE g gauge\ng{x=\"y\"} 1\n"
@@ -185,7 +185,7 @@ fn a_second_scrape_recognises_everything_where_it_is_expected() {
         let lines = target.state.lines.len();
         target.scrape(&body(5)).unwrap();
         assert_eq!((target.recorder.learnt, target.state.lines.len()), (0, lines));
-        assert!(target.state.lines.is_unindexed(), "no line was looked for");
+        assert!(target.state.lines.is_unindexed(), "no index lookup was needed");
         assert!(
             target
                 .lines()
@@ -199,7 +199,7 @@ fn a_second_scrape_recognises_everything_where_it_is_expected() {
 }
 
 #[test]
-fn lines_in_another_order_are_found_and_vanished_ones_forgotten() {
+fn reordered_lines_are_found_and_missing_lines_evicted() {
     let reversed = |body: &str| {
         let (comments, lines): (Vec<&str>, Vec<&str>) = body.lines().partition(|line| line.starts_with('#'));
         comments
@@ -219,11 +219,15 @@ fn lines_in_another_order_are_found_and_vanished_ones_forgotten() {
     target.scrape("").unwrap();
     assert_eq!((target.state.lines.len(), target.lines().len()), (0, 0));
     target.scrape(LATENCY).unwrap();
-    assert_eq!((target.lines(), target.recorder.learnt), (vec![CONVERTED], 0), "the visitor still knows it");
+    assert_eq!(
+        (target.lines(), target.recorder.learnt),
+        (vec![CONVERTED], 0),
+        "the series is still cached by the visitor"
+    );
 }
 
 #[test]
-fn a_text_means_what_its_section_says() {
+fn line_meaning_depends_on_section() {
     let mut target = Target::default();
     target.recorder.skips_comments = true;
     let body = "# TYPE a histogram\na_sum 1\n# TYPE b histogram\na_sum 2\nb_count 1\nb 5\n# TYPE a histogram\na 3\n# HELP c x\na_count 1\n";
@@ -241,13 +245,13 @@ fn a_text_means_what_its_section_says() {
         assert_eq!(
             lines[5..],
             ["a schema -53 sum 0 count 1 zero 0 [0:1] [1] [] []"],
-            "HELP changes no section"
+            "HELP does not change the section"
         );
     }
 }
 
 #[test]
-fn a_scrape_that_fails_leaves_nothing_behind() {
+fn failed_scrape_leaves_cache_unchanged() {
     let mut target = Target::default();
     target.scrape(LATENCY).unwrap();
     let broken = LATENCY.replace("lat", "new") + "}\n";
@@ -258,7 +262,7 @@ fn a_scrape_that_fails_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_visitor_that_refuses_a_histogram_ends_the_scrape() {
+fn visitor_error_aborts_scrape() {
     let next = LATENCY.to_owned() + "# TYPE g gauge\ng 1\n";
     for body in [LATENCY, &next] {
         let mut target = Target::default();
@@ -269,7 +273,7 @@ fn a_visitor_that_refuses_a_histogram_ends_the_scrape() {
 }
 
 #[test]
-fn exemplars_and_start_times_go_to_the_histogram() {
+fn exemplars_and_start_times_move_to_histogram() {
     let exemplar = |timestamp| Exemplar { labels: Default::default(), value: 0.5, timestamp };
     for keep in [false, true] {
         let mut state = ClassicHistograms::default();
@@ -301,7 +305,7 @@ fn exemplars_and_start_times_go_to_the_histogram() {
 }
 
 #[test]
-fn the_family_is_read_from_comments_that_were_recognised() {
+fn last_family_is_read_from_cached_comments() {
     let cases: [(&[u8], Option<&str>); 6] = [
         (b"# HELP a x\n# TYPE a histogram\n", Some("a")),
         (b"# TYPE a histogram\n# TYPE b histogram\n# HELP c TYPE\n#\n# x\n", Some("b")),

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn help_type_and_unit_are_read() {
+    fn parses_help_type_and_unit() {
         let kind = |family, kind| Entry::Type { family, kind };
         let cases: [(&str, Entry<'_>, usize); 19] = [
             ("# HELP a Some text.\n", help("a", "Some text."), 1),
@@ -194,14 +194,14 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_body_is_read() {
+    fn parses_eof() {
         for line in ["# EOF\n", "# EOF\0\0\n", "# E\0OF\n"] {
             assert_eq!(read_line(line.as_bytes()), Ok(Comment::Eof { end: line.len() - 1 }), "{line:?}");
         }
     }
 
     #[test]
-    fn texts_that_are_not_utf8_are_not_told() {
+    fn invalid_utf8_yields_no_entry() {
         for line in [&b"# TYPE \"\xff\" gauge\n"[..], b"# UNIT \"a_\xff\" \xff\n"] {
             let Ok(Comment::About(about)) = read_line(line) else {
                 panic!("{:?}", String::from_utf8_lossy(line))
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn other_comments_are_rejected() {
         let cases: [(&[u8], Reason); 27] = [
             (b"#\n", Reason::Comment),
             (b"# \n", Reason::Comment),

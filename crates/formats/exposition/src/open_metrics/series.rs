@@ -144,7 +144,7 @@ mod tests {
     type Case<'a> = (&'a [u8], &'a [(&'a str, &'a str)]);
 
     #[test]
-    fn every_way_to_write_a_series_is_read() {
+    fn lexes_all_series_notations() {
         let cases: [Case<'_>; 15] = [
             (b"m", &[("__name__", "m")]),
             (b"a:b_C9", &[("__name__", "a:b_C9")]),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn le_and_quantile_take_the_form_of_open_metrics() {
+    fn le_and_quantile_are_normalized() {
         let value = |text: &str, kind| labels_of(text.as_bytes(), kind).unwrap().remove(1).1;
         assert_eq!(value(r#"m{le="1"}"#, MetricType::Histogram), "1.0");
         assert_eq!(value(r#"m{le="1"}"#, MetricType::GaugeHistogram), "1");
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_series_is_refused_with_its_reason() {
+    fn invalid_series_are_rejected_with_reason() {
         let cases: [(&[u8], Stop); 33] = [
             (b"9m", Reason::Start.into()),
             (b" m", Reason::Start.into()),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exemplars_labels_have_rules_of_their_own() {
+    fn exemplar_labels_follow_stricter_rules() {
         let mut labels = Vec::new();
         assert_eq!(exemplar_labels(b"}", 0, &mut labels), Ok(1));
         assert_eq!(exemplar_labels(b"a=\"b\",\"c d\"=\"e\",} 1", 0, &mut labels), Ok(17));

@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_found_wherever_they_stand() {
+    fn name_is_found_in_any_position() {
         let cases: [(&[u8], &[u8]); 6] = [
             (b"a_b", b"a_b"),
             (b"a{b=\"{\"}", b"a"),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn created_lines_are_known_by_the_end_of_their_names() {
+    fn created_lines_are_detected_by_suffix() {
         for series in
             ["a_created", "_created{}", "a_created{b=\"c\"}", "{\"a_created\"}", "{b=\"c\",\"a.b_created\"}"]
         {
@@ -319,12 +319,12 @@ mod tests {
             assert!(!is_created(series.as_bytes()), "{series}");
         }
         for text in ["", "{", "{\"", "{\"a", "{a", "{a=", "{a=b", "{a=\"", "{a=\"b\"", "{}", "{=,=}"] {
-            assert!(!is_created(text.as_bytes()), "not even what is no series: {text}");
+            assert!(!is_created(text.as_bytes()), "invalid series must not match: {text}");
         }
     }
 
     #[test]
-    fn a_created_line_needs_no_lexing_behind_its_like() {
+    fn created_line_matching_previous_sample_skips_lexing() {
         let end = |before: &str, family: usize, line: &str| {
             let mut starts = Starts::default();
             starts.family(family);
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_of_one_part_of_the_body_is_found_in_the_next() {
+    fn pending_series_survive_chunk_boundaries() {
         let mut starts = Starts::default();
         starts.family(1);
         starts.sample(3, b"xx a_x{b=\"c\"} 1\n", 3..13, MetricType::Counter);
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_told_from_a_name_by_its_quote() {
+    fn quote_distinguishes_value_from_name() {
         let differ =
             |own: &str, its: &str| surely_differ(own.as_bytes(), its.as_bytes(), part(MetricType::Histogram));
         assert!(differ("a=\"1\",le=\"2\"}", "a=\"2\"}"));
@@ -386,7 +386,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(4000))]
         #[test]
-        fn what_surely_differs_does_when_it_is_taken_apart(own in labels(), its in labels(), counter in any::<bool>()) {
+        fn definitely_differ_has_no_false_positives(own in labels(), its in labels(), counter in any::<bool>()) {
             let kind = if counter { MetricType::Counter } else { MetricType::Histogram };
             if surely_differ(own.as_bytes(), its.as_bytes(), part(kind)) {
                 let (own, its) = (Labels { rest: own.as_bytes() }, Labels { rest: its.as_bytes() });

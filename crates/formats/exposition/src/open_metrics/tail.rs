@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn values_and_timestamps_are_read() {
+    fn parses_values_and_timestamps() {
         let cases = [
             (" 1\n", 1.0, None),
             (" +Inf\n", f64::INFINITY, None),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn exemplars_are_read() {
+    fn parses_exemplars() {
         for (text, timestamp, labels, value, at) in [
             (" 1 # {a=\"b\"} 0.5\n", None, "{a=\"b\"}", 0.5, None),
             (" 1 # {} NaN\n", None, "{}", f64::NAN, None),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn every_beginning_of_a_line_needs_more() {
+    fn incomplete_line_needs_more_input() {
         let whole = b" 1.5 17 # {a=\"b\"} 3 4\n";
         for end in 0..whole.len() {
             assert_eq!(read(&whole[..end], 0, &mut LabelSpans::new()), Err(Stop::More), "{end}");
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_ends_of_lines_are_refused_with_their_reason() {
+    fn invalid_line_ends_are_rejected_with_reason() {
         let number = |error| Reason::Number(error);
         let cases = [
             ("\n", Reason::Value),

@@ -34,7 +34,7 @@ fn reason(body: &[u8]) -> (Reason, u64) {
 }
 
 #[test]
-fn a_body_comes_out_line_by_line() {
+fn parses_body_line_by_line() {
     let body = "# HELP a Some help.\n# TYPE a counter\na{b=\"c\"} 1.5 1700000000123\n\n  \n# a comment\na 2\n\tx  3 \t\nlast{} +Inf";
     let (got, entries, _, result) = run([body.as_bytes()], DEFAULT_MAX_LINE);
     assert_eq!(result, Ok(()));
@@ -52,7 +52,7 @@ fn a_body_comes_out_line_by_line() {
 }
 
 #[test]
-fn samples_are_split_as_prometheus_splits_them() {
+fn samples_are_split_like_prometheus() {
     let cases: [(&str, &str, f64, Option<i64>); 13] = [
         ("m 1", "m", 1.0, None),
         ("m{a=\"b\"}1", "m{a=\"b\"}", 1.0, None),
@@ -75,7 +75,7 @@ fn samples_are_split_as_prometheus_splits_them() {
 }
 
 #[test]
-fn wrong_lines_are_refused_with_reason_and_number() {
+fn invalid_lines_report_reason_and_line_number() {
     use crate::number::NumberError::{Range, Syntax, Unsupported};
     let cases: [(&[u8], Reason, u64); 28] = [
         (b"http.server_ms 1\n", Reason::NameCharacter, 1),
@@ -113,7 +113,7 @@ fn wrong_lines_are_refused_with_reason_and_number() {
 }
 
 #[test]
-fn a_nul_at_a_line_start_ends_the_body() {
+fn nul_at_line_start_ends_body() {
     assert_eq!(samples("a 1\n\0 this is not looked at\n"), [("a".to_owned(), 1.0, None)]);
     assert_eq!(samples("a 1\n#\0\nnor this"), [("a".to_owned(), 1.0, None)]);
     let mut parser = Parser::default();
@@ -123,11 +123,11 @@ fn a_nul_at_a_line_start_ends_the_body() {
     parser.finish(&mut record).unwrap();
     parser.reset();
     parser.feed(b"b 2\n", &mut record).unwrap();
-    assert_eq!(record.samples.len(), 2, "and the next body is parsed again");
+    assert_eq!(record.samples.len(), 2, "the next body is parsed after a reset");
 }
 
 #[test]
-fn labels_take_the_type_that_was_said_last() {
+fn labels_use_most_recent_type() {
     let body = "h{le=\"1\"} 1\n# TYPE h histogram\nh{le=\"2\"} 1\n# TYPE s summary\ns{quantile=\"1\"} 2\n# TYPE g gauge\ng{le=\"1\"} 1\n";
     let (_, _, learnt, result) = run([body.as_bytes()], 100);
     assert_eq!(result, Ok(()));
@@ -141,7 +141,7 @@ fn labels_take_the_type_that_was_said_last() {
 }
 
 #[test]
-fn lines_are_bounded_however_they_arrive() {
+fn line_limit_applies_for_any_chunk_size() {
     let exact = format!("m{{a=\"{}\"}} 1", "x".repeat(101 - 9));
     assert_eq!(exact.len(), 101);
     let too_long = |body: &str, max: usize| {
@@ -162,13 +162,13 @@ fn lines_are_bounded_however_they_arrive() {
     assert!(!too_long(&format!("# {}\n", "c".repeat(98)), 100));
     assert!(
         too_long(&format!("m{{a=\"{}", "\n".repeat(200)), 100),
-        "lines within a quoted text count together"
+        "lines within a quoted string count as one"
     );
     assert!(!too_long(&"short 1\n".repeat(1000), 7));
 }
 
 #[test]
-fn a_quoted_text_over_very_many_lines_costs_no_square() {
+fn multiline_quoted_string_parses_in_linear_time() {
     // Feeds a million newlines one at a time. Quadratic work would take minutes.
     let mut parser = Parser::new(2 << 20);
     let mut record = Record::default();
@@ -182,9 +182,9 @@ fn a_quoted_text_over_very_many_lines_costs_no_square() {
 }
 
 #[test]
-fn a_visitor_that_refuses_ends_the_parsing() {
+fn visitor_error_aborts_parsing() {
     let (.., result) = run([&b"m{a=\"1\",a=\"2\"} 1\n"[..]], 100);
-    assert_eq!(result, Err(Error::Refused("label \"a\" occurs twice".to_owned())));
+    assert_eq!(result, Err(Error::Refused("duplicate label \"a\"".to_owned())));
 }
 
 const BODY: &str = "# HELP go_gc A summary.\n# TYPE go_gc summary\ngo_gc{quantile=\"0\"} 4.9351e-05\ngo_gc{quantile=\"0.25\",} 7.424100000000001e-05\n\
@@ -192,7 +192,7 @@ const BODY: &str = "# HELP go_gc A summary.\n# TYPE go_gc summary\ngo_gc{quantil
      # TYPE \"q\nn\" gauge\n\nplain 33  \t123\nbig 123456789012345678901234567890\nlast{a=\"\"} 1e-3";
 
 #[test]
-fn a_visitor_with_a_memory_hears_the_same_samples() {
+fn caching_visitor_receives_same_samples() {
     let (expected, _, learnt, result) = run([BODY.as_bytes()], DEFAULT_MAX_LINE);
     assert_eq!(result, Ok(()));
     let mut record = Record { memory: true, ..Record::default() };
@@ -204,13 +204,9 @@ fn a_visitor_with_a_memory_hears_the_same_samples() {
         parser.feed(BODY.as_bytes(), &mut record).unwrap();
         parser.finish(&mut record).unwrap();
         assert_eq!(record.samples, expected, "round {round}");
-        assert_eq!(record.learnt, learnt, "each series is learnt once");
+        assert_eq!(record.learnt, learnt, "each series is learned once");
     }
-    assert_eq!(
-        record.skipped,
-        2 * 5,
-        "runs of comments before a sample are not read again; the quoted name spans two lines"
-    );
+    assert_eq!(record.skipped, 2 * 5, "cached comment runs are skipped; the quoted name spans two lines");
     parser.reset();
     let result = parser.feed(format!("{BODY}\nwrong\n").as_bytes(), &mut record);
     let Err(Error::Syntax(error)) = result else { panic!("{result:?}") };
@@ -218,7 +214,7 @@ fn a_visitor_with_a_memory_hears_the_same_samples() {
 }
 
 #[test]
-fn only_whole_runs_of_comments_are_learnt() {
+fn only_complete_comment_runs_are_cached() {
     let body = b"# HELP a b\n# TYPE a gauge\na 1\n# x\n# y\nb 2\n";
     for cut in 0..body.len() {
         let mut record = Record { memory: true, ..Record::default() };
@@ -234,7 +230,7 @@ fn only_whole_runs_of_comments_are_learnt() {
 }
 
 #[test]
-fn comments_that_are_skipped_still_set_the_type() {
+fn skipped_comments_still_set_type() {
     let mut record = Record { memory: true, ..Record::default() };
     let mut parser = Parser::default();
     parser.feed(b"# TYPE h histogram\nh{le=\"1\"} 1\n# TYPE g gauge\n# x\ng 1\n", &mut record).unwrap();
@@ -247,7 +243,7 @@ fn comments_that_are_skipped_still_set_the_type() {
 }
 
 #[test]
-fn a_known_series_with_a_wrong_value_is_still_an_error() {
+fn cached_series_with_invalid_value_is_an_error() {
     let mut record = Record { memory: true, ..Record::default() };
     let mut parser = Parser::default();
     parser.feed(b"a 1\nb{c=\"d\"} 2\n", &mut record).unwrap();
@@ -278,7 +274,7 @@ fn piece() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn chunking_changes_nothing(pieces in prop::collection::vec(piece(), 0..12), cuts in prop::collection::vec(0_usize..600, 0..40)) {
+    fn chunking_does_not_change_result(pieces in prop::collection::vec(piece(), 0..12), cuts in prop::collection::vec(0_usize..600, 0..40)) {
         let body = pieces.concat().into_bytes();
         let whole = run([&body[..]], 120);
         let mut cuts: Vec<usize> = cuts.into_iter().map(|cut| cut.min(body.len())).chain([0, body.len()]).collect();
@@ -290,7 +286,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_it_panic(body in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_do_not_panic(body in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = run([&body[..]], 64);
         let _ = run(body.chunks(3), 64);
     }

@@ -31,16 +31,16 @@ fn of_family(family: &str) -> String {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A message or its length prefix extends past the end of the body or the enclosing message.
-    #[error("unexpected end")]
+    #[error("unexpected end of input")]
     Truncated,
     /// A varint is longer than ten bytes.
-    #[error("a number has more than ten bytes")]
+    #[error("varint is longer than 10 bytes")]
     Varint,
     /// A field number or wire type is invalid.
-    #[error("illegal tag")]
+    #[error("invalid tag")]
     Tag,
     /// A field has the wrong wire type.
-    #[error("field {field} has a wrong wire type")]
+    #[error("field {field} has the wrong wire type")]
     WireType {
         /// The field's number in its message.
         field: u32,
@@ -54,10 +54,10 @@ pub enum ProtobufReason {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// The length prefix is longer than five bytes.
-    #[error("invalid length")]
+    #[error("invalid length prefix")]
     Length,
     /// The message exceeds the parser's size limit.
-    #[error("message has {length} bytes, more than {max}")]
+    #[error("message of {length} bytes exceeds the limit of {max}")]
     TooLong {
         /// The size of the message in bytes.
         length: u64,
@@ -68,7 +68,7 @@ pub enum ProtobufReason {
     #[error("invalid metric name")]
     MetricName,
     /// The help text is not valid UTF-8.
-    #[error("help text is not UTF-8")]
+    #[error("help text is not valid UTF-8")]
     HelpUtf8,
     /// The metric type is unknown.
     #[error("unknown metric type {0}")]
@@ -77,7 +77,7 @@ pub enum ProtobufReason {
     #[error("invalid label name")]
     LabelName,
     /// A label value is not valid UTF-8.
-    #[error("label value is not UTF-8")]
+    #[error("label value is not valid UTF-8")]
     ValueUtf8,
     /// A native histogram's bucket count does not match its spans.
     #[error("{side} side: spans require {needed} buckets, have {buckets}")]
@@ -90,13 +90,13 @@ pub enum ProtobufReason {
         buckets: usize,
     },
     /// A native histogram has more buckets or spans than any valid one can use.
-    #[error("native histogram with more than {max} buckets or spans")]
+    #[error("native histogram has more than {max} buckets or spans")]
     TooManyBuckets {
         /// The limit.
         max: usize,
     },
     /// A classic histogram cannot be converted.
-    #[error("can't convert a classic histogram to a native one: {0}")]
+    #[error("cannot convert a classic histogram to a native histogram: {0}")]
     Convert(#[from] ConvertError),
 }
 
@@ -105,12 +105,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_names_message_family_and_reason() {
+    fn error_includes_message_number_family_and_reason() {
         let error = ProtobufError::new(3, b"http_requests", Malformed::WireType { field: 2 }.into());
-        assert_eq!(error.to_string(), "message 3 (family \"http_requests\"): field 2 has a wrong wire type");
+        assert_eq!(
+            error.to_string(),
+            "message 3 (family \"http_requests\"): field 2 has the wrong wire type"
+        );
         assert_eq!(
             ProtobufError::new(1, b"", Malformed::Truncated.into()).to_string(),
-            "message 1: unexpected end"
+            "message 1: unexpected end of input"
         );
         assert!(ProtobufError::new(1, &[b'x'; 1000], Malformed::Tag.into()).family.len() == 64);
     }

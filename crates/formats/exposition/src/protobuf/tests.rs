@@ -104,7 +104,7 @@ fn native() -> Histogram {
 }
 
 #[test]
-fn plain_metrics_are_one_series_each() {
+fn simple_metrics_yield_one_series_each() {
     let untyped = Metric { untyped: Some(Untyped { value: 1.5 }), timestamp_ms: 1234, ..Default::default() };
     let families = [
         family("up", Kind::Gauge, vec![gauge(&[], 1.0), gauge(&[("b", "2"), ("a", "x\"\n")], f64::INFINITY)]),
@@ -138,7 +138,7 @@ fn counters_have_exemplars_and_start_times() {
         of(counter(Some(exemplar(0.5, None)), None)),
         ["c_total 3", "c_total exemplar {trace=\"t\"} 0.5"]
     );
-    assert_eq!(of(counter(None, Some(Timestamp::default()))), ["c_total 3"], "0 is no time");
+    assert_eq!(of(counter(None, Some(Timestamp::default()))), ["c_total 3"], "a start time of 0 is ignored");
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn classic_histograms_have_count_sum_and_buckets() {
 }
 
 #[test]
-fn the_infinite_bucket_is_the_last() {
+fn buckets_after_inf_are_skipped() {
     let h = Histogram {
         sample_count: 9,
         bucket: vec![bucket(f64::INFINITY, 8), bucket(1.0, 1)],
@@ -201,7 +201,7 @@ fn the_infinite_bucket_is_the_last() {
 }
 
 #[test]
-fn more_buckets_than_usual_are_told_all_the_same() {
+fn buckets_beyond_cache_size_are_emitted() {
     let many = |exemplar| {
         let mut buckets: Vec<Bucket> =
             (0..1100).map(|at| bucket(f64::from(at), u64::from(at as u32))).collect();
@@ -213,7 +213,7 @@ fn more_buckets_than_usual_are_told_all_the_same() {
         let got = samples(CLASSIC, family("h", Kind::Histogram, vec![many(first), few.clone()]));
         assert_eq!(got.len(), lines + 4);
         assert_eq!(got[lines - 2..lines], ["h_bucket{le=1099.0} 1099", "h_bucket{le=+Inf} 1099"]);
-        assert_eq!(got[lines + 2], "h_bucket{le=1.0} 7", "and leave nothing behind");
+        assert_eq!(got[lines + 2], "h_bucket{le=1.0} 7", "the next histogram is not affected");
     }
     let converted = samples(CONVERTED, family("h", Kind::Histogram, vec![many(None)]));
     assert!(
@@ -224,7 +224,7 @@ fn more_buckets_than_usual_are_told_all_the_same() {
 }
 
 #[test]
-fn the_usual_way_of_writing_is_no_condition() {
+fn unusual_field_order_is_accepted() {
     let value = |field: u8| [&[field << 3 | 2, 9, 9][..], &1.5_f64.to_le_bytes()].concat();
     let label = [0x0a, 6, 0x0a, 1, b'a', 0x12, 1, b'b'];
     let unknown = [0x78, 1];
@@ -252,11 +252,11 @@ fn the_usual_way_of_writing_is_no_condition() {
         &mut recorder,
     )
     .unwrap();
-    assert_eq!(recorder.samples(), ["m 1.5", "m{a=b} 0"], "a value that is not there is 0, not the last one");
+    assert_eq!(recorder.samples(), ["m 1.5", "m{a=b} 0"], "a missing value is 0, not the previous value");
 }
 
 #[test]
-fn float_counts_take_the_place_of_whole_ones_unless_zero() {
+fn nonzero_float_counts_override_integer_counts() {
     let buckets = vec![
         Bucket { cumulative_count: 1, cumulative_count_float: 0.5, upper_bound: 1.0, exemplar: None },
         bucket(2.0, 2),
@@ -270,7 +270,7 @@ fn float_counts_take_the_place_of_whole_ones_unless_zero() {
 }
 
 #[test]
-fn metadata_come_before_the_series() {
+fn metadata_precedes_series() {
     let mut described = family("m_seconds", Kind::Gauge, vec![gauge(&[], 1.0)]);
     (described.help, described.unit) = ("a\\b\nc".into(), "seconds".into());
     let got = told(CLASSIC, &[described]);
@@ -282,27 +282,27 @@ fn metadata_come_before_the_series() {
 }
 
 #[test]
-fn families_without_metrics_are_passed_over_whatever_they_say() {
+fn families_without_metrics_are_not_validated() {
     let nameless = MetricFamily { r#type: 77, ..Default::default() };
     assert_eq!(told(CLASSIC, &[nameless, family("m", Kind::Gauge, vec![])]), [""; 0]);
     assert_eq!(told(CLASSIC, &[]), [""; 0]);
 }
 
 #[test]
-fn labels_are_taken_as_they_are_written() {
+fn exposed_labels_are_not_normalized() {
     let metric = Metric { histogram: Some(native()), label: labels(&[("le", "1")]), ..Default::default() };
     let got = samples(NATIVE, family("h", Kind::Histogram, vec![metric]));
-    assert!(got[0].starts_with("h{le=1} "), "only the parser's own bounds are floats: {}", got[0]);
+    assert!(got[0].starts_with("h{le=1} "), "only generated bounds are normalized: {}", got[0]);
     let twice = gauge(&[("a", "1"), ("a", "2")], 1.0);
     assert_eq!(
         samples(CLASSIC, family("m", Kind::Gauge, vec![twice])),
-        ["label \"a\" occurs twice{a=1,a=2} 1"],
-        "the visitor's to judge"
+        ["duplicate label \"a\"{a=1,a=2} 1"],
+        "the visitor checks for duplicates"
     );
 }
 
 #[test]
-fn pieces_of_a_message_are_one_message() {
+fn repeated_message_fields_are_merged() {
     let part = |h: Histogram| histogram(h).encode_to_vec();
     let metric = [
         part(Histogram { bucket: vec![bucket(1.0, 1)], sample_count: 5, ..Default::default() }),
@@ -319,7 +319,7 @@ fn pieces_of_a_message_are_one_message() {
 }
 
 #[test]
-fn nan_never_looks_like_a_staleness_marker() {
+fn nan_is_never_a_staleness_marker() {
     struct Bits(Vec<u64>);
     impl Visitor for Bits {
         type Error = Refused;
@@ -348,7 +348,7 @@ fn nan_never_looks_like_a_staleness_marker() {
 }
 
 #[test]
-fn known_series_are_recognised_without_their_labels() {
+fn cached_series_are_recognized_without_labels() {
     let series = |value| {
         let h = Histogram {
             sample_count: value,
@@ -364,7 +364,7 @@ fn known_series_are_recognised_without_their_labels() {
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     parse(&mut parser, &series(1), 1000, &mut recorder).unwrap();
-    assert_eq!(recorder.learnt, 6, "the same metric twice is the same series");
+    assert_eq!(recorder.learnt, 6, "a repeated metric maps to the same series");
     recorder.again();
     parse(&mut parser, &series(7), 1000, &mut recorder).unwrap();
     assert_eq!(recorder.learnt, 0);
@@ -372,7 +372,7 @@ fn known_series_are_recognised_without_their_labels() {
 }
 
 #[test]
-fn whatever_differs_is_another_series() {
+fn distinct_series_get_distinct_ids() {
     let families = [
         family(
             "a",
@@ -396,7 +396,7 @@ fn whatever_differs_is_another_series() {
 }
 
 #[test]
-fn scattered_labels_are_those_of_the_metric_too() {
+fn non_contiguous_labels_are_collected() {
     let mut metric = gauge(&[("a", "1")], 2.0).encode_to_vec();
     metric.extend(gauge(&[("b", "2")], 3.0).encode_to_vec());
     let bytes = raw(Kind::Gauge, &metric);

@@ -236,14 +236,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_at_most_ten_bytes() {
+    fn varints_have_at_most_ten_bytes() {
         assert_eq!(varint(&[0x7f]), Ok(127));
         assert_eq!(varint(&[0xac, 0x02]), Ok(300));
         assert_eq!(varint(&[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]), Ok(u64::MAX));
         assert_eq!(
             varint(&[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]),
             Ok(u64::MAX),
-            "bits beyond 64 are lost"
+            "bits beyond 64 are truncated"
         );
         assert_eq!(varint(&[0x80; 10]), Err(Malformed::Varint));
         assert_eq!(varint(&[0x80; 9]), Err(Malformed::Truncated));
@@ -251,12 +251,12 @@ mod tests {
     }
 
     #[test]
-    fn zigzag_numbers_alternate() {
+    fn zigzag_alternates_sign() {
         assert_eq!([0, 1, 2, 3, u64::MAX].map(zigzag), [0, -1, 1, -2, i64::MIN]);
     }
 
     #[test]
-    fn fields_that_nobody_asks_for_are_passed_over() {
+    fn unknown_fields_are_skipped() {
         #[rustfmt::skip]
         let bytes = [
             0x78, 0x96, 0x01,                                  // 15: number
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_fields_are_refused() {
+    fn malformed_fields_are_rejected() {
         use Malformed::{Tag, Truncated, WireType};
         let cases: [(&[u8], Malformed); 12] = [
             (&[0x00], Tag),
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_pieces_are_found_across_all_outer_ones() {
+    fn nested_fields_are_found_in_all_outer_occurrences() {
         let bytes = [0x3a, 6, 0x1a, 1, b'a', 0x1a, 1, b'b', 0x08, 1, 0x3a, 0, 0x3a, 3, 0x1a, 1, b'c'];
         let mut nested = Nested::new(&bytes, 7, 3);
         let mut found = Vec::new();

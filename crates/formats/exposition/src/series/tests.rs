@@ -17,7 +17,7 @@ fn reason_of(text: &[u8]) -> Reason {
 }
 
 #[test]
-fn labels_are_found_in_every_way_of_writing_them() {
+fn all_label_notations_are_parsed() {
     let plain = [("__name__", "m"), ("a", "b"), ("q", "1.0")].map(|(n, v)| (n.to_owned(), v.to_owned()));
     for text in [
         r#"m{q="1.0",a="b"}"#,
@@ -37,7 +37,7 @@ fn labels_are_found_in_every_way_of_writing_them() {
 }
 
 #[test]
-fn names_and_values_may_hold_what_the_format_allows() {
+fn names_and_values_allow_special_characters() {
     let cases: [(&str, &[(&str, &str)]); 12] = [
         ("up", &[("__name__", "up")]),
         ("some:aggregate:rate5m", &[("__name__", "some:aggregate:rate5m")]),
@@ -65,7 +65,7 @@ fn names_and_values_may_hold_what_the_format_allows() {
 }
 
 #[test]
-fn what_is_no_series_is_refused_with_its_reason() {
+fn invalid_series_are_rejected_with_reason() {
     let cases: [(&[u8], Reason); 28] = [
         (b"9m", Reason::Start),
         (b"-m", Reason::Start),
@@ -108,7 +108,7 @@ fn what_is_no_series_is_refused_with_its_reason() {
 }
 
 #[test]
-fn floats_in_le_and_quantile_take_the_form_of_open_metrics() {
+fn le_and_quantile_are_normalized() {
     let value = |text: &str, kind| labels_of(text, kind).remove(1).1;
     assert_eq!(value(r#"m{le="1"}"#, MetricType::Histogram), "1.0");
     assert_eq!(value(r#"m{le="+Inf"}"#, MetricType::Histogram), "+Inf");
@@ -120,7 +120,7 @@ fn floats_in_le_and_quantile_take_the_form_of_open_metrics() {
 }
 
 #[test]
-fn a_label_twice_is_the_callers_to_judge() {
+fn duplicate_label_is_returned_to_caller() {
     let mut buffer = LabelBuffer::default();
     let twice = parse_series(br#"m{a="1",a="2"}"#, MetricType::Unknown, &mut buffer).unwrap();
     assert_eq!(twice.unwrap_err().name.as_ref(), "a");

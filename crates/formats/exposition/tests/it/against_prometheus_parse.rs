@@ -53,7 +53,7 @@ fn theirs(body: &str) -> Samples {
         | prometheus_parse::Value::Gauge(value)
         | prometheus_parse::Value::Counter(value)) = sample.value
         else {
-            panic!("only plain values were written")
+            panic!("the input contains only simple samples")
         };
         let timestamp = sample.timestamp.timestamp_millis();
         (labels, value, (timestamp != unset as i64).then_some(timestamp))
@@ -80,7 +80,7 @@ fn sample_line() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn plain_bodies_are_read_alike(lines in prop::collection::vec(sample_line(), 1..20)) {
+    fn simple_bodies_match_prometheus_parse(lines in prop::collection::vec(sample_line(), 1..20)) {
         let body = lines.concat();
         prop_assert_eq!(ours(&body), theirs(&body), "{}", body);
     }

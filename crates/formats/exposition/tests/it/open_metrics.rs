@@ -66,7 +66,7 @@ fn read(body: &[u8], skip_created: bool) -> (Vec<String>, Result<(), Error<Strin
 }
 
 #[test]
-fn good_bodies_come_out_as_in_prometheus() {
+fn valid_bodies_match_prometheus() {
     for (body, expected) in good::BODIES {
         let (lines, result) = read(body.as_bytes(), false);
         assert_eq!(result, Ok(()), "{body}");
@@ -75,7 +75,7 @@ fn good_bodies_come_out_as_in_prometheus() {
 }
 
 #[test]
-fn start_times_belong_to_the_series_that_prometheus_gives_them() {
+fn start_times_match_prometheus() {
     for (body, expected) in good::CREATED {
         let (lines, result) = read(body.as_bytes(), true);
         assert_eq!(result, Ok(()), "{body}");
@@ -86,7 +86,7 @@ fn start_times_belong_to_the_series_that_prometheus_gives_them() {
 }
 
 #[test]
-fn start_times_are_samples_unless_they_are_skipped() {
+fn created_lines_are_samples_unless_skipped() {
     let body = "# TYPE a counter\na_total 1\na_created 2.5\n# EOF\n";
     let sum = |skip| read(body.as_bytes(), skip).0[1..].join("; ");
     assert_eq!(sum(false), r#"name="a_total" = 1; name="a_created" = 2.5"#);
@@ -94,7 +94,7 @@ fn start_times_are_samples_unless_they_are_skipped() {
 }
 
 #[test]
-fn bad_bodies_are_refused_with_a_line_and_a_reason() {
+fn invalid_bodies_report_line_and_reason() {
     for (body, expected) in bad::BODIES {
         for skip_created in [false, true] {
             let (_, result) = read(body, skip_created);
@@ -105,7 +105,7 @@ fn bad_bodies_are_refused_with_a_line_and_a_reason() {
 }
 
 #[test]
-fn a_body_that_is_cut_anywhere_is_refused() {
+fn truncated_bodies_are_rejected() {
     for (body, _) in good::BODIES.iter().chain(good::CREATED) {
         let end = body.rfind("# EOF").unwrap();
         // An empty body is valid and means that the target has no series.

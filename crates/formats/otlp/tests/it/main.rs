@@ -58,16 +58,16 @@ fn kinds() -> impl Strategy<Value = Kind> {
 
 proptest! {
     #[test]
-    fn what_comes_in_is_what_a_typed_decoder_reads(kind in kinds(), seed in any::<u64>()) {
+    fn item_count_and_size_match_prost(kind in kinds(), seed in any::<u64>()) {
         let bytes = request(kind, seed);
         let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
         let (items, again) = typed(kind, &bytes);
         prop_assert_eq!(telemetry.items(), items);
-        prop_assert_eq!(again.len(), bytes.len(), "the table and the types have the same fields");
+        prop_assert_eq!(again.len(), bytes.len(), "the schema tables and the prost types must have the same fields");
     }
 
     #[test]
-    fn damaged_requests_are_refused_or_read_by_everybody(kind in kinds(), seed in any::<u64>(), at in any::<usize>(), byte in any::<u8>()) {
+    fn corrupt_requests_are_rejected_or_decodable_by_prost(kind in kinds(), seed in any::<u64>(), at in any::<usize>(), byte in any::<u8>()) {
         let mut bytes = request(kind, seed).to_vec();
         prop_assume!(!bytes.is_empty());
         let at = at % bytes.len();
@@ -78,7 +78,7 @@ proptest! {
     }
 
     #[test]
-    fn json_says_the_same(kind in kinds(), seed in any::<u64>()) {
+    fn json_round_trip_preserves_request(kind in kinds(), seed in any::<u64>()) {
         let bytes = request(kind, seed);
         let json = to_json(kind, &bytes);
         let read = from_json(kind, json.as_bytes()).unwrap();
@@ -86,7 +86,7 @@ proptest! {
     }
 
     #[test]
-    fn an_edit_that_changes_nothing_writes_what_was_there(kind in kinds(), seed in any::<u64>()) {
+    fn no_op_edit_preserves_request(kind in kinds(), seed in any::<u64>()) {
         let bytes = request(kind, seed);
         let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
         for level in [Level::Resource, Level::Scope, Level::Metric, Level::Item] {
@@ -106,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn pieces_have_everything_once_and_are_as_small_as_asked(kind in kinds(), seed in any::<u64>(), max in 1_usize..9) {
+    fn split_preserves_items_and_respects_limit(kind in kinds(), seed in any::<u64>(), max in 1_usize..9) {
         let bytes = request(kind, seed);
         let telemetry = Telemetry::received(kind, bytes).unwrap();
         let items = telemetry.items();
@@ -128,7 +128,7 @@ proptest! {
             prop_assert_eq!(typed(kind, &all(&piece)).0, piece.items());
             Otlp::settle(piece);
         }
-        prop_assert!(safe.load(Ordering::Relaxed), "who keeps all pieces keeps everything");
+        prop_assert!(safe.load(Ordering::Relaxed), "acknowledging all pieces must acknowledge the original receipt");
     }
 }
 
@@ -166,7 +166,7 @@ fn logs(text: &[u8]) -> Bytes {
 }
 
 #[test]
-fn texts_that_are_no_utf_8_are_mended() {
+fn invalid_utf8_is_repaired() {
     let telemetry = Telemetry::received(Kind::Logs, logs(b"caf\xc3")).unwrap();
     let records: Vec<String> = telemetry
         .resources()
@@ -178,7 +178,7 @@ fn texts_that_are_no_utf_8_are_mended() {
 }
 
 #[test]
-fn texts_in_json_that_are_cut_within_a_character_are_mended() {
+fn truncated_characters_in_json_are_repaired() {
     for (given, text) in [
         (&b"caf\xc3"[..], "caf\u{fffd}"),
         (br"\ud83d\ude00 \ud83d", "\u{1f600} \u{fffd}"),
@@ -191,7 +191,7 @@ fn texts_in_json_that_are_cut_within_a_character_are_mended() {
 }
 
 #[test]
-fn numbers_in_json_keep_their_last_digit() {
+fn json_doubles_keep_full_precision() {
     for number in ["30.857142857142854", "1.2345678901234567e-300", r#""NaN""#, r#""-Infinity""#] {
         let body = format!(r#""body":{{"doubleValue":{number}}}"#);
         let json = format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{{{body}}}]}}]}}]}}"#);
@@ -201,7 +201,7 @@ fn numbers_in_json_keep_their_last_digit() {
 }
 
 #[test]
-fn messages_in_messages_without_end_are_refused() {
+fn excessive_nesting_is_rejected() {
     let mut value = Vec::new();
     for _ in 0..5000 {
         let mut outer = Vec::new();
@@ -220,7 +220,7 @@ fn messages_in_messages_without_end_are_refused() {
 }
 
 #[test]
-fn what_is_dropped_wholly_is_settled() {
+fn dropping_all_items_resolves_receipt() {
     let (told, hears) = std::sync::mpsc::channel();
     let receipt = Receipt::new(move |safe| told.send(safe).unwrap());
     let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap().with(None, &receipt);
@@ -231,7 +231,7 @@ fn what_is_dropped_wholly_is_settled() {
 }
 
 #[test]
-fn an_edit_of_an_item_may_change_what_is_around_it() {
+fn item_edit_can_modify_resource_and_scope() {
     let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap();
     let edited = telemetry.rewrite(Level::Item, &mut |entry| {
         entry.resource.set_attribute(1, "host.name", &"a".into());
@@ -245,7 +245,7 @@ fn an_edit_of_an_item_may_change_what_is_around_it() {
 }
 
 #[test]
-fn a_part_says_where_it_came_from_whatever_becomes_of_it() {
+fn parts_keep_their_origin() {
     let origin = otlp::Origin { peer: Some([127, 0, 0, 1].into()), ..otlp::Origin::default() };
     let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap();
     let telemetry = telemetry.with(Some(origin.into()), &Receipt::default());

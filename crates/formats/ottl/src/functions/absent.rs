@@ -1,8 +1,8 @@
 //! Functions of the reference implementation that are unsupported and rejected by name.
 
-const LAMBDAS: &str = "functions with `=>` are switched off in the reference, too";
-const LOG_FORMAT: &str = "write a regular expression for `ExtractPatterns`";
-const XML: &str = "XML can only be read as a whole, with `ParseXML` or `ParseSimplifiedXML`";
+const LAMBDAS: &str = "lambda functions (`=>`) are also disabled in the reference implementation";
+const LOG_FORMAT: &str = "use `ExtractPatterns` with a regular expression";
+const XML: &str = "only whole XML documents can be parsed; use `ParseXML` or `ParseSimplifiedXML`";
 
 const ABSENT: &[(&str, &str)] = &[
     ("All", LAMBDAS),
@@ -18,13 +18,13 @@ const ABSENT: &[(&str, &str)] = &[
     ("GetXML", XML),
     ("InsertXML", XML),
     ("RemoveXML", XML),
-    ("UserAgent", "take what is needed out of the header with `ExtractPatterns` or `IsMatch`"),
-    ("convert_exponential_histogram_to_histogram", "upstream's result lacks a bucket"),
+    ("UserAgent", "use `ExtractPatterns` or `IsMatch` on the header"),
+    ("convert_exponential_histogram_to_histogram", "the upstream implementation omits a bucket"),
     ("ParseCEF", LOG_FORMAT),
     ("ParseCLF", LOG_FORMAT),
     ("ParseELF", LOG_FORMAT),
     ("ParseLEEF", LOG_FORMAT),
-    ("ProfileID", "there are no profiles"),
+    ("ProfileID", "the profiles signal is not implemented"),
 ];
 
 /// Returns the reason why a function of the reference implementation is unsupported.

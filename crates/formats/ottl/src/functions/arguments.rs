@@ -50,7 +50,10 @@ impl Arguments {
             let at = match &written.name {
                 Some(name) => position(row, name, written)?,
                 None if is_named => {
-                    return Err(Fault::new(written.value.at, "arguments without a name must come first"));
+                    return Err(Fault::new(
+                        written.value.at,
+                        "positional arguments must come before named arguments",
+                    ));
                 }
                 None => at,
             };
@@ -62,10 +65,9 @@ impl Arguments {
             arguments[at] = parameter.argument(&written.value, compiler).map_err(|fault| {
                 // Other errors already name their subject.
                 match fault.message.strip_prefix("expected ") {
-                    Some(what) => Fault::new(
-                        fault.at,
-                        format!("`{}` of `{}` has to be {what}", parameter.name, row.name),
-                    ),
+                    Some(what) => {
+                        Fault::new(fault.at, format!("`{}` of `{}` must be {what}", parameter.name, row.name))
+                    }
                     None => fault,
                 }
             })?;
@@ -75,7 +77,8 @@ impl Arguments {
                 !parameter.is_optional && matches!(argument, Argument::Missing)
             });
         if let Some((parameter, _)) = missing {
-            let message = format!("`{}` needs `{}`: it takes {}", row.name, parameter.name, described(row));
+            let message =
+                format!("`{}` requires `{}`: it takes {}", row.name, parameter.name, described(row));
             return Err(Fault::new(call.at, message));
         }
         let mut arguments = Self(arguments);
@@ -118,16 +121,16 @@ impl Parameter {
             (Takes::Place, Is::Path(path)) => Argument::Place(Place::compile(path, compiler)?),
             (Takes::Place, _) => return Err(expected("a path")),
             (Takes::Word, Is::Text(text)) => Argument::Word(text.as_str().into()),
-            (Takes::Word, _) => return Err(expected("a text in quotes")),
+            (Takes::Word, _) => return Err(expected("a string literal")),
             (Takes::Whole, Is::Int(number)) => Argument::Whole(*number),
-            (Takes::Whole, _) => return Err(expected("a whole number")),
+            (Takes::Whole, _) => return Err(expected("an integer")),
             (Takes::Number, Is::Double(number)) => Argument::Number(*number),
-            (Takes::Number, _) => return Err(expected("a number with a dot, as in `2.0`")),
+            (Takes::Number, _) => return Err(expected("a float literal, such as `2.0`")),
             (Takes::Switch, Is::Bool(flag)) => Argument::Switch(*flag),
             (Takes::Switch, _) => return Err(expected("`true` or `false`")),
             (Takes::Words, Is::List(nodes)) => Argument::Words(each(nodes, |node| match &node.is {
                 Is::Text(text) => Ok(text.as_str().into()),
-                _ => Err(Fault::new(node.at, "expected a text in quotes")),
+                _ => Err(Fault::new(node.at, "expected a string literal")),
             })?),
             (Takes::Anys | Takes::Texts | Takes::TextLikes, Is::List(nodes)) => {
                 let of = match self.takes {
@@ -138,14 +141,17 @@ impl Parameter {
                 Argument::Values(each(nodes, |node| of.expression(node, compiler))?)
             }
             (Takes::Words | Takes::Anys | Takes::Texts | Takes::TextLikes, _) => {
-                return Err(expected("a list in brackets"));
+                return Err(expected("a list literal"));
             }
             (Takes::Pattern | Takes::Glob, _) => self.pattern(node, compiler)?,
             (Takes::Function, Is::Name(name)) => {
                 let row =
                     super::find(name, compiler.context).map_err(|message| Fault::new(node.at, message))?;
                 if row.parameters.len() != 1 || !matches!(row.does, Does::Yield(_)) {
-                    return Err(Fault::new(node.at, format!("`{name}` is no function of one value")));
+                    return Err(Fault::new(
+                        node.at,
+                        format!("`{name}` is not a converter with one parameter"),
+                    ));
                 }
                 Argument::Function(row)
             }
@@ -156,12 +162,10 @@ impl Parameter {
             (Takes::Zone, Is::Text(name)) if name.is_empty() => Argument::Missing,
             (Takes::Zone, Is::Text(name)) => {
                 let zone = if name == "Local" { Ok(TimeZone::system()) } else { TimeZone::get(name) };
-                Argument::Zone(
-                    zone.map_err(|_| Fault::new(node.at, format!("there is no time zone {name:?}")))?,
-                )
+                Argument::Zone(zone.map_err(|_| Fault::new(node.at, format!("unknown time zone {name:?}")))?)
             }
-            (Takes::Clock | Takes::Zone, _) => return Err(expected("a text in quotes")),
-            (Takes::Function, _) => return Err(expected("the name of a function")),
+            (Takes::Clock | Takes::Zone, _) => return Err(expected("a string literal")),
+            (Takes::Function, _) => return Err(expected("a function name")),
             _ => Argument::Value(self.takes.expression(node, compiler)?),
         })
     }
@@ -265,7 +269,7 @@ impl Arguments {
         if let Some(Argument::Place(place)) = self.0.get(at) {
             Ok(place)
         } else {
-            Err("a path is missing".into())
+            Err("missing path argument".into())
         }
     }
 
@@ -293,7 +297,7 @@ impl Arguments {
         if let Some(Argument::Clock(clock)) = self.0.get(at) {
             Ok(clock)
         } else {
-            Err("a format is missing".into())
+            Err("missing format argument".into())
         }
     }
 
@@ -313,7 +317,7 @@ impl Arguments {
                 let text = expression.eval(view)?.into_text()?;
                 Ok(Cow::Owned(Pattern::new(&text, *is_glob)?))
             }
-            _ => Err("a pattern is missing".into()),
+            _ => Err("missing pattern argument".into()),
         }
     }
 

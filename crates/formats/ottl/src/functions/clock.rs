@@ -67,7 +67,7 @@ const DIRECTIVES: &[(char, &str)] = &[
 impl Clock {
     pub(super) fn new(format: &str) -> Result<Self, String> {
         if format.is_empty() {
-            return Err("expected a format, as in \"%Y-%m-%dT%H:%M:%SZ\"".to_owned());
+            return Err("expected a format, such as \"%Y-%m-%dT%H:%M:%SZ\"".to_owned());
         }
         let (mut other, mut fraction) = (String::new(), Unit::Nanosecond);
         let mut characters = format.chars();
@@ -78,13 +78,13 @@ impl Clock {
             }
             let letter = characters.next().unwrap_or_default();
             let Some((_, directive)) = DIRECTIVES.iter().find(|(known, _)| *known == letter) else {
-                return Err(format!("times have no `%{letter}`"));
+                return Err(format!("unknown time format directive `%{letter}`"));
             };
             if let 'L' | 'f' | 's' = letter {
                 match other.pop() {
                     Some('.') => other.push_str("%.f"),
                     Some(',') => other.push_str(",%f"),
-                    _ => return Err(format!("`%{letter}` has to follow a dot or a comma")),
+                    _ => return Err(format!("`%{letter}` must follow a dot or a comma")),
                 }
                 fraction = match letter {
                     'L' => Unit::Millisecond,
@@ -142,15 +142,16 @@ impl Clock {
             .read
             .iter()
             .find_map(|(format, offset)| Some((BrokenDownTime::parse(format, text).ok()?, offset)));
-        let (parts, offset) = found
-            .ok_or_else(|| format!("{text:.60?} is no time of this format", text = model::Short(&text)))?;
+        let (parts, offset) = found.ok_or_else(|| {
+            format!("{text:.60?} does not match the time format", text = model::Short(&text))
+        })?;
         let zone = match (offset.or(parts.offset()), zone) {
             (Some(offset), _) => TimeZone::fixed(offset),
             (None, Some(zone)) => zone.clone(),
             (None, None) if self.is_utc => TimeZone::UTC,
             (None, None) => TimeZone::system(),
         };
-        let out_of_range = |_| RunError::from("there is no such time");
+        let out_of_range = |_| RunError::from("time is out of range");
         let (month, day) = (parts.month().unwrap_or(1), parts.day().unwrap_or(1));
         let now = Timestamp::now().to_zoned(zone.clone()).datetime();
         let year = parts.year().unwrap_or_else(|| now.year());

@@ -39,7 +39,7 @@ pub(super) const ROWS: &[Row] = &[
     edits("merge_maps", &[need("target", Place), need("source", Map), need("strategy", Word)], merge_maps)
         .checked(|arguments| match arguments.word(2) {
             Some("insert" | "update" | "upsert") => Ok(()),
-            _ => Err("`strategy` is \"insert\", \"update\" or \"upsert\"".to_owned()),
+            _ => Err("`strategy` must be \"insert\", \"update\" or \"upsert\"".to_owned()),
         }),
     edits("stringify_all", &[need("target", Place)], stringify_all),
     edits("append", &[need("target", Place), may("value", Any), may("values", Anys)], append).checked(
@@ -47,7 +47,7 @@ pub(super) const ROWS: &[Row] = &[
             if arguments.is_given(1) || arguments.is_given(2) {
                 Ok(())
             } else {
-                Err("needs `value` or `values`".into())
+                Err("`value` or `values` is required".into())
             }
         },
     ),
@@ -110,7 +110,7 @@ fn retain(
 fn check_limit(arguments: &Arguments) -> Result<(), String> {
     let (limit, keys) = (arguments.whole(1).unwrap_or(0), arguments.words(2).len() as i64);
     if limit < keys.max(0) {
-        Err(format!("the limit {limit} is less than the keys that always stay"))
+        Err(format!("the limit {limit} is less than the number of priority keys"))
     } else {
         Ok(())
     }
@@ -212,7 +212,7 @@ fn append(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -
     let mut values = match place.read(view)?.into_value()? {
         Value::Empty => Vec::new(),
         Value::List(values) => values,
-        map @ Value::Map(_) => return Datum::Plain(map).is_no("a list or a plain value"),
+        map @ Value::Map(_) => return Datum::Plain(map).is_no("a list or a scalar value"),
         single => vec![single],
     };
     if arguments.is_given(1) {
@@ -231,7 +231,7 @@ fn delete_index(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
     let end = if arguments.is_given(2) { arguments.int(2, view)? } else { start.saturating_add(1) };
     let len = values.len() as i64;
     if !(start == 0 && end == len) && (start < 0 || start >= len || end < start || end > len) {
-        return Err(format!("a list of {len} has no places {start} to {end}").into());
+        return Err(format!("range {start} to {end} is out of bounds for a list of length {len}").into());
     }
     values.drain(start as usize..end as usize);
     place.write(entry, scratch, Datum::Plain(Value::List(values)))

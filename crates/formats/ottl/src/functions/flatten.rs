@@ -17,7 +17,7 @@ pub(super) const ROWS: &[Row] = &[edits(
     flatten,
 )
 .checked(|arguments| match arguments.whole(2) {
-    Some(depth) if depth < 1 => Err("`depth` is 1 at least".to_owned()),
+    Some(depth) if depth < 1 => Err("`depth` must be at least 1".to_owned()),
     _ => Ok(()),
 })];
 

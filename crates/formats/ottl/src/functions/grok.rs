@@ -51,7 +51,7 @@ struct Expansion<'a> {
 impl<'a> Expansion<'a> {
     fn write(&mut self, pattern: &'a str, depth: usize) -> Result<(), String> {
         if depth > MAX_DEPTH || self.out.len() > MAX_BYTES {
-            return Err("the pattern has no end: definitions must not name each other in a circle".to_owned());
+            return Err("the pattern expands too far: definitions must not be cyclic".to_owned());
         }
         let mut rest = pattern;
         while let Some((before, after)) = rest.split_once("%{") {
@@ -85,7 +85,7 @@ impl<'a> Expansion<'a> {
         let of = |line: &'a str| line.strip_prefix(name)?.strip_prefix('=');
         let own = self.definitions.iter().rev().find_map(|line| of(line));
         own.or_else(|| KNOWN.lines().find_map(of)).ok_or_else(|| {
-            format!("there is no pattern `{name}`; define it in the fourth argument, as in `[\"{name}=…\"]`")
+            format!("unknown pattern `{name}`; define it in the fourth argument, such as `[\"{name}=…\"]`")
         })
     }
 }
@@ -95,7 +95,7 @@ impl Grok {
     pub(super) fn new(text: &str, arguments: &Arguments) -> Result<Self, String> {
         let (is_named_only, definitions) = (arguments.switch(2).unwrap_or(false), arguments.words(3));
         if definitions.iter().any(|definition| !definition.contains('=')) {
-            return Err("a definition is written as `NAME=PATTERN`".to_owned());
+            return Err("a definition must have the form `NAME=PATTERN`".to_owned());
         }
         let mut expansion = Expansion { definitions, is_named_only, out: String::new(), fields: Vec::new() };
         expansion.write(text, 0)?;
@@ -109,7 +109,7 @@ impl Grok {
         };
         let fields: Vec<_> = pattern.names.iter().enumerate().filter_map(field).collect();
         if is_named_only && fields.is_empty() {
-            return Err("the pattern needs a field, as in `%{WORD:name}`".to_owned());
+            return Err("the pattern must have a field, such as `%{WORD:name}`".to_owned());
         }
         Ok(Self { pattern, fields })
     }
@@ -127,7 +127,7 @@ fn extract<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>
     for (group, name, kind) in &grok.fields {
         if let Some(part) = found.get(*group).filter(|part| !part.is_empty()) {
             let value = typed(part.as_str(), kind)
-                .ok_or_else(|| format!("what `{name}` has found is no `{kind}`"))?;
+                .ok_or_else(|| format!("the value captured for `{name}` is not a valid `{kind}`"))?;
             put(&mut pairs, name, value);
         }
     }

@@ -53,9 +53,8 @@ pub(super) const ROWS: &[Row] = &[
     yields("Base64Encode", &[TARGET, may("variant", Text)], |arguments, view| {
         let text = arguments.text(0, view)?;
         let variant = if arguments.is_given(1) { arguments.text(1, view)? } else { "base64".into() };
-        let engine = base64(&variant).ok_or_else(|| {
-            format!("there is no encoding {variant:.40?}", variant = model::Short(&variant))
-        })?;
+        let engine = base64(&variant)
+            .ok_or_else(|| format!("unknown encoding {variant:.40?}", variant = model::Short(&variant)))?;
         Ok(engine.encode(text.as_bytes()).into())
     }),
     yields("Base64Decode", &[TARGET], |arguments, view| {
@@ -64,7 +63,7 @@ pub(super) const ROWS: &[Row] = &[
     yields("Decode", &[need("target", Any), need("encoding", Text)], decode).checked(|arguments| {
         match arguments.constant(1) {
             Some(Datum::Plain(Value::Text(name))) if !is_encoding(name) => {
-                Err(format!("there is no encoding {name:.40?}", name = model::Short(&name)))
+                Err(format!("unknown encoding {name:.40?}", name = model::Short(&name)))
             }
             _ => Ok(()),
         }
@@ -105,7 +104,7 @@ fn base64(variant: &str) -> Option<&'static GeneralPurpose> {
 }
 
 fn from_base64(engine: &GeneralPurpose, text: &[u8]) -> Result<Datum<'static>, RunError> {
-    let bytes = engine.decode(text).map_err(|error| format!("this is no base64: {error}"))?;
+    let bytes = engine.decode(text).map_err(|error| format!("invalid base64: {error}"))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned().into())
 }
 
@@ -126,14 +125,14 @@ fn decode<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>,
     let bytes = match &target {
         Datum::Plain(Value::Text(text)) => text.as_bytes(),
         Datum::Plain(Value::Bytes(bytes)) => bytes,
-        other => return other.is_no("a text or bytes"),
+        other => return other.is_no("a string or bytes"),
     };
     let name = arguments.text(1, view)?;
     if let Some(engine) = base64(&name) {
         return from_base64(engine, bytes);
     }
-    let encoding = encoding(&name)
-        .ok_or_else(|| format!("there is no encoding {name:.40?}", name = model::Short(&name)))?;
+    let encoding =
+        encoding(&name).ok_or_else(|| format!("unknown encoding {name:.40?}", name = model::Short(&name)))?;
     Ok(encoding.decode_without_bom_handling(bytes).0.into_owned().into())
 }
 
@@ -146,10 +145,10 @@ fn format_values<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Dat
             other => syntax::Value::String(other.to_text()?.unwrap_or_default().into()),
         });
     }
-    let function = formatter().ok_or("formats are not available")?;
+    let function = formatter().ok_or("the format function is not available")?;
     match function.call(&values) {
         Ok(syntax::Value::String(text)) => Ok(text.to_string().into()),
-        Ok(_) => Err("the format yields no text".into()),
+        Ok(_) => Err("the format function did not return a string".into()),
         Err(error) => Err(error.to_string().into()),
     }
 }
@@ -173,8 +172,9 @@ fn in_configuration(value: &Value<'_>) -> syntax::Value {
 fn community_id<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let end = |at: usize| -> Result<(Vec<u8>, u16), RunError> {
         let text = arguments.text(at, view)?;
-        let address: std::net::IpAddr =
-            text.parse().map_err(|_| format!("{text:.40?} is no address", text = model::Short(&text)))?;
+        let address: std::net::IpAddr = text
+            .parse()
+            .map_err(|_| format!("{text:.40?} is not an IP address", text = model::Short(&text)))?;
         let address = match address.to_canonical() {
             std::net::IpAddr::V4(address) => address.octets().to_vec(),
             std::net::IpAddr::V6(address) => address.octets().to_vec(),
@@ -191,7 +191,7 @@ fn community_id<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datu
         "ICMP6" => 58,
         "SCTP" => 132,
         other => {
-            return Err(format!("there is no protocol {other:.40?}", other = model::Short(&other)).into());
+            return Err(format!("unknown protocol {other:.40?}", other = model::Short(&other)).into());
         }
     };
     let seed = if arguments.is_given(5) { port(arguments.int(5, view)?)? } else { 0 };

@@ -21,9 +21,9 @@ pub(super) const ROWS: &[Row] = &[
         let mut values = arguments.values(0, view);
         values.find(|value| !matches!(value, Ok(value) if value.is_nil())).unwrap_or(Ok(NIL))
     })
-    .checked(
-        |arguments| if arguments.is_empty(0) { Err("needs a value at least".to_owned()) } else { Ok(()) },
-    ),
+    .checked(|arguments| {
+        if arguments.is_empty(0) { Err("at least one value is required".to_owned()) } else { Ok(()) }
+    }),
     yields("Keys", &[need("target", Map)], |arguments, view| {
         let pairs = arguments.value(0, view)?.into_map()?;
         Ok(Datum::Plain(Value::List(pairs.into_iter().map(|(key, _)| Value::Text(key)).collect())))
@@ -35,7 +35,7 @@ pub(super) const ROWS: &[Row] = &[
     yields("Sort", &[need("target", Any), may("order", Word)], sort).checked(|arguments| {
         match arguments.word(1) {
             None | Some("asc" | "desc") => Ok(()),
-            _ => Err("`order` is \"asc\" or \"desc\"".to_owned()),
+            _ => Err("`order` must be \"asc\" or \"desc\"".to_owned()),
         }
     }),
     yields(
@@ -63,7 +63,7 @@ fn len<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, Ru
         Datum::Plain(Value::List(values)) => values.len(),
         Datum::Plain(Value::Map(pairs)) => pairs.len(),
         Datum::Messages(messages) if !matches!(messages.of, "status" | "buckets") => messages.each.len(),
-        other => return other.is_no("a text, a list or a map"),
+        other => return other.is_no("a string, a list or a map"),
     };
     Ok((len as i64).into())
 }
@@ -129,7 +129,7 @@ fn slice_to_map<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datu
 
 fn below<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunError> {
     if path.is_empty() {
-        return Err("a path needs a key at least".into());
+        return Err("a path must have at least one key".into());
     }
     let mut value = element;
     for key in path {
@@ -137,7 +137,7 @@ fn below<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunErr
             return Err(format!("expected a map, found {}", kind(value)).into());
         };
         let found = pairs.iter().find(|(other, _)| *other == key.as_ref());
-        value = &found.ok_or_else(|| format!("an element has no {key:?}"))?.1;
+        value = &found.ok_or_else(|| format!("an element has no key {key:?}"))?.1;
     }
     Ok(value.clone())
 }
@@ -149,8 +149,8 @@ pub(super) fn delimiters(arguments: &Arguments) -> (&str, &str) {
 
 pub(super) fn check_delimiters(arguments: &Arguments) -> Result<(), String> {
     match delimiters(arguments) {
-        ("", _) | (_, "") => Err("a delimiter is empty".to_owned()),
-        (inner, outer) if inner == outer => Err("both delimiters are the same".to_owned()),
+        ("", _) | (_, "") => Err("a delimiter must not be empty".to_owned()),
+        (inner, outer) if inner == outer => Err("the two delimiters must be different".to_owned()),
         _ => Ok(()),
     }
 }

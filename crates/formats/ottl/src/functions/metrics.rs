@@ -111,7 +111,7 @@ fn check_temporality(arguments: &Arguments) -> Result<(), String> {
     if temporality(arguments) > 0 {
         Ok(())
     } else {
-        Err("the temporality is \"delta\" or \"cumulative\"".to_owned())
+        Err("the temporality must be \"delta\" or \"cumulative\"".to_owned())
     }
 }
 
@@ -316,7 +316,7 @@ fn scale_metric(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
     let unit = if arguments.is_given(1) { Some(arguments.text(1, View { entry, scratch })?) } else { None };
     let (shape, mut data) = data_of(Part::Item, entry);
     let shape = shape.filter(|shape| *shape != Shape::Exponential);
-    let shape = shape.ok_or("histograms with a scale can't be multiplied")?;
+    let shape = shape.ok_or("exponential histograms cannot be scaled")?;
     let points = points_in(&data);
     let scaled = points.iter().map(|point| {
         let mut point = Message::new(point);

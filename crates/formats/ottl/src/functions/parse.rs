@@ -47,9 +47,9 @@ fn parse_json<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<
     let text = arguments.text(0, view)?;
     let json = text.trim_ascii();
     if !json.starts_with(['[', '{']) {
-        return Err("this is no list or map in JSON".into());
+        return Err("expected a JSON array or object".into());
     }
-    Ok(Datum::Plain(from_json(json, MAX_DEPTH).map_err(|error| format!("this is no JSON: {error}"))?))
+    Ok(Datum::Plain(from_json(json, MAX_DEPTH).map_err(|error| format!("invalid JSON: {error}"))?))
 }
 
 /// The maximum nesting depth of lists and maps, which matches that of `serde_json`.
@@ -58,7 +58,7 @@ const MAX_DEPTH: usize = 128;
 /// Converts JSON to a value. All numbers become doubles, as in the reference implementation. They are parsed
 /// from their text, because `serde_json` can be off in the last digit.
 fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::error::Error>> {
-    let inner = |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("it is nested too deeply")?);
+    let inner = |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("nested too deeply")?);
     Ok(match json.bytes().next() {
         Some(b'[') => {
             let values: Vec<&RawValue> = serde_json::from_str(json)?;
@@ -82,13 +82,13 @@ fn parse_key_value<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<D
     let (inner, outer) = delimiters(arguments);
     let text = arguments.text(0, view)?;
     if text.is_empty() {
-        return Err("there is nothing to read pairs from".into());
+        return Err("cannot parse key-value pairs from an empty string".into());
     }
     let mut pairs = Vec::new();
     for part in parts(&text, outer)? {
-        let (key, value) = part
-            .split_once(inner)
-            .ok_or_else(|| format!("{part:.40?} has no {inner:?}", part = model::Short(&part)))?;
+        let (key, value) = part.split_once(inner).ok_or_else(|| {
+            format!("{part:.40?} does not contain the delimiter {inner:?}", part = model::Short(&part))
+        })?;
         put(&mut pairs, key.trim(), value.trim().to_owned().into());
     }
     Ok(Datum::Plain(Value::Map(pairs)))
@@ -120,7 +120,7 @@ fn parts(text: &str, delimiter: &str) -> Result<Vec<String>, RunError> {
         part.push(character);
     }
     if quote.is_some() {
-        return Err("a quote isn't closed".into());
+        return Err("unterminated quote".into());
     }
     parts.push(part);
     parts.retain(|part| !part.is_empty());
@@ -130,12 +130,12 @@ fn parts(text: &str, delimiter: &str) -> Result<Vec<String>, RunError> {
 fn check_csv(arguments: &Arguments) -> Result<(), String> {
     for at in [2, 3] {
         if arguments.word(at).is_some_and(|delimiter| delimiter.chars().count() != 1) {
-            return Err("a delimiter is one character".to_owned());
+            return Err("a delimiter must be one character".to_owned());
         }
     }
     match arguments.word(4) {
         None | Some("strict" | "lazyQuotes" | "ignoreQuotes") => Ok(()),
-        _ => Err("`mode` is \"strict\", \"lazyQuotes\" or \"ignoreQuotes\"".to_owned()),
+        _ => Err("`mode` must be \"strict\", \"lazyQuotes\" or \"ignoreQuotes\"".to_owned()),
     }
 }
 
@@ -151,7 +151,9 @@ fn parse_csv<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
         mode => fields(&row, delimiter, mode == Some("lazyQuotes"))?,
     };
     if fields.len() != names.len() {
-        return Err(format!("the header has {} names, the row {} fields", names.len(), fields.len()).into());
+        return Err(
+            format!("the header has {} names, but the row has {} fields", names.len(), fields.len()).into()
+        );
     }
     let mut pairs = Vec::new();
     names.into_iter().zip(fields).for_each(|(name, field)| put(&mut pairs, name, field.into()));
@@ -167,7 +169,7 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
             let (field, after) =
                 text.split_once(delimiter).map_or((text, None), |(field, after)| (field, Some(after)));
             if field.contains('"') && !is_lazy {
-                return Err("a quote stands within a field".into());
+                return Err("unexpected quote in an unquoted field".into());
             }
             fields.push(field.to_owned());
             rest = after;
@@ -180,7 +182,7 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
                     field.push_str(quoted);
                     break None;
                 }
-                return Err("a quote isn't closed".into());
+                return Err("unterminated quote".into());
             };
             field.push_str(part);
             if after.is_empty() {
@@ -191,7 +193,7 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
             }
             quoted = after.strip_prefix('"').unwrap_or(after);
             if quoted.len() == after.len() && !is_lazy {
-                return Err("a field goes on after its quotes".into());
+                return Err("unexpected characters after a closing quote".into());
             }
             field.push('"');
         };
@@ -203,12 +205,14 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
 /// Returns the first level whose criteria the value meets.
 fn parse_severity<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let Some(Datum::Plain(Value::Map(levels))) = arguments.constant(1) else {
-        return Err("the mapping has to be written out, as in `{\"error\": [{\"range\": \"4xx\"}]}`".into());
+        return Err("the mapping must be a literal, such as `{\"error\": [{\"range\": \"4xx\"}]}`".into());
     };
     let value = arguments.value(0, view)?;
     let mut found = None;
     for (level, criteria) in levels {
-        let Value::List(criteria) = criteria else { return Err("a level has a list of criteria".into()) };
+        let Value::List(criteria) = criteria else {
+            return Err("each level must have a list of criteria".into());
+        };
         for criterion in criteria {
             if meets(&value, criterion)? && found.is_none() {
                 found = Some(level);
@@ -216,22 +220,22 @@ fn parse_severity<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Da
         }
     }
     if !matches!(value, Datum::Plain(Value::Text(_) | Value::Int(_))) {
-        return value.is_no("a text or a whole number");
+        return value.is_no("a string or an integer");
     }
-    let level = found.ok_or("no level fits")?;
+    let level = found.ok_or("no severity level matches")?;
     Ok(level.as_ref().into())
 }
 
 fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
-    let Value::Map(pairs) = criterion else { return Err("a criterion is a map".into()) };
+    let Value::Map(pairs) = criterion else { return Err("a criterion must be a map".into()) };
     let get = |pairs: &[(std::borrow::Cow<'_, str>, Value<'_>)], key: &str| {
         pairs.iter().find(|(other, _)| other == key).map(|(_, value)| value.clone().into_owned())
     };
     let mut is_met = false;
     if let Some(texts) = get(pairs, "equals") {
-        let Value::List(texts) = texts else { return Err("`equals` has a list of texts".into()) };
+        let Value::List(texts) = texts else { return Err("`equals` must be a list of strings".into()) };
         if texts.iter().any(|text| text.as_text().is_none()) {
-            return Err("`equals` has a list of texts".into());
+            return Err("`equals` must be a list of strings".into());
         }
         is_met |= matches!(value, Datum::Plain(text @ Value::Text(_)) if texts.contains(text));
     }
@@ -239,16 +243,16 @@ fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
         let (min, max) = match &range {
             Value::Map(ends) => match (get(ends, "min"), get(ends, "max")) {
                 (Some(Value::Int(min)), Some(Value::Int(max))) => (min, max),
-                _ => return Err("a range has whole numbers as `min` and `max`".into()),
+                _ => return Err("`min` and `max` of a range must be integers".into()),
             },
             Value::Text(name) => match name.as_ref() {
                 "2xx" => (200, 299),
                 "3xx" => (300, 399),
                 "4xx" => (400, 499),
                 "5xx" => (500, 599),
-                _ => return Err(format!("there is no range {name:.20?}", name = model::Short(&name)).into()),
+                _ => return Err(format!("unknown range {name:.20?}", name = model::Short(&name)).into()),
             },
-            _ => return Err("a range is a map or a text as \"4xx\"".into()),
+            _ => return Err("a range must be a map or a string such as \"4xx\"".into()),
         };
         is_met |= matches!(value, Datum::Plain(Value::Int(number)) if (min..=max).contains(number));
     }
@@ -260,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_in_json_keep_their_last_digit() {
+    fn json_numbers_keep_full_precision() {
         for number in [0.214_285_714_285_714_27, 1_712_345_678.123_456_7, 985.690_694_632_869_5, -1e-300] {
             let read = from_json(&format!("[ {number:?} , null]"), MAX_DEPTH).unwrap();
             assert_eq!(read, Value::List(vec![Value::Double(number), Value::Empty]));
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_bounds() {
+    fn excessive_json_depth_and_magnitude_are_rejected() {
         let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         assert!(from_json(&nested(100), MAX_DEPTH).is_ok());
         assert!(from_json(&nested(10_000), MAX_DEPTH).is_err());

@@ -18,7 +18,7 @@ impl Pattern {
         if is_glob {
             let regex = translated(text).and_then(|pattern| Regex::new(&pattern).ok());
             let regex = regex.ok_or_else(|| {
-                format!("{text:.60?} has a bracket or brace that isn't closed", text = model::Short(&text))
+                format!("{text:.60?} has an unclosed bracket or brace", text = model::Short(&text))
             })?;
             return Ok(Self { regex, names: Vec::new() });
         }

@@ -60,7 +60,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .checked(|arguments| match arguments.word(1) {
         Some("key" | "value") => Ok(()),
-        _ => Err("`mode` is \"key\" or \"value\"".to_owned()),
+        _ => Err("`mode` must be \"key\" or \"value\"".to_owned()),
     }),
 ];
 
@@ -88,7 +88,7 @@ fn formatted<'t>(
         Some((before, after)) if !before.contains('%') && !after.contains('%') && !format.contains('\n') => {
             Ok(format!("{before}{text}{after}").into())
         }
-        _ => Err("`replacement_format` needs one `%s` and no other `%`".into()),
+        _ => Err("`replacement_format` must contain one `%s` and no other `%`".into()),
     }
 }
 

@@ -36,7 +36,7 @@ fn check(arguments: &Arguments) -> Result<(), String> {
         }
     }
     if arguments.word(1) == Some("") {
-        Err("the attribute for the old name has no name".to_owned())
+        Err("the attribute name for the original span name must not be empty".to_owned())
     } else {
         Ok(())
     }

@@ -57,7 +57,7 @@ pub(super) const ROWS: &[Row] = &[
     })
     .checked(|arguments| match arguments.word(1) {
         Some("lower" | "upper" | "snake" | "camel") => Ok(()),
-        _ => Err("`to_case` is \"lower\", \"upper\", \"snake\" or \"camel\"".to_owned()),
+        _ => Err("`to_case` must be \"lower\", \"upper\", \"snake\" or \"camel\"".to_owned()),
     }),
     yields("Index", &[need("target", Any), need("value", Any)], super::lists::index),
 ];
@@ -92,12 +92,16 @@ fn split<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, 
 fn substring<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (start, len) = (arguments.int(1, view)?, arguments.int(2, view)?);
     if start < 0 || len <= 0 {
-        return Err(format!("{len} bytes from {start} on are no part of a text").into());
+        return Err(format!("invalid substring: start {start}, length {len}").into());
     }
     let text = arguments.text(0, view)?;
     let end = usize::try_from(start.saturating_add(len)).ok().filter(|end| *end <= text.len());
     let Some(end) = end else {
-        return Err(format!("a text of {} bytes has no {len} bytes from {start} on", text.len()).into());
+        return Err(format!(
+            "a string of {} bytes is too short for a substring with start {start} and length {len}",
+            text.len()
+        )
+        .into());
     };
     let (start, end) = (text.ceil_char_boundary(start as usize), text.floor_char_boundary(end));
     Ok(text.get(start..end).unwrap_or_default().to_owned().into())
@@ -106,7 +110,7 @@ fn substring<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
 fn extract_patterns<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let pattern = arguments.pattern(1, view)?;
     if pattern.names.iter().all(Option::is_none) {
-        return Err("the pattern needs a group with a name, as in `(?P<name>.*)`".into());
+        return Err("the pattern must have a named group, such as `(?P<name>.*)`".into());
     }
     let text = arguments.text(0, view)?;
     let mut pairs = Vec::new();

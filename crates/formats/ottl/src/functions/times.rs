@@ -26,7 +26,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .checked(|arguments| match arguments.word(3) {
         None | Some("en" | "en-US" | "en-GB") => Ok(()),
-        Some(locale) => Err(format!("names of days and months are only read in English, not in {locale:?}")),
+        Some(locale) => Err(format!("unsupported locale {locale:?}: day and month names must be in English")),
     }),
     yields("FormatTime", &[TIME, need("format", Takes::Clock)], |arguments, view| {
         let (time, zone) = arguments.value(0, view)?.into_time()?;
@@ -58,7 +58,7 @@ pub(super) const ROWS: &[Row] = &[
     yields("Duration", &[need("duration", Text)], |arguments, view| {
         let text = arguments.text(0, view)?;
         let duration = duration(&text).ok_or_else(|| {
-            format!("{text:.40?} is no duration, as in \"1m30s\"", text = model::Short(&text))
+            format!("{text:.40?} is not a duration such as \"1m30s\"", text = model::Short(&text))
         })?;
         Ok(Datum::Duration(duration))
     }),

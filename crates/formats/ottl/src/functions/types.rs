@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Row] = &[
     yields("Log", &[need("target", DoubleLike)], |arguments, view| {
         match arguments.value(0, view)?.to_double()? {
             Some(number) if number > 0.0 => Ok(Datum::double(number.ln())),
-            _ => Err("only numbers above 0 have a logarithm".into()),
+            _ => Err("the logarithm requires a number greater than 0".into()),
         }
     }),
     yields("IsValidLuhn", &[need("target", TextLike)], is_valid_luhn),
@@ -127,7 +127,7 @@ fn read_id<const N: usize>(bytes: &[u8]) -> Result<[u8; N], RunError> {
     let decoded =
         std::str::from_utf8(bytes).ok().filter(|text| text.len() == 2 * N).and_then(crate::write::from_hex);
     let id = <[u8; N]>::try_from(decoded.as_deref().unwrap_or(bytes));
-    id.map_err(|_| format!("an ID has {N} bytes or {} hexadecimal digits", 2 * N).into())
+    id.map_err(|_| format!("an ID must have {N} bytes or {} hexadecimal digits", 2 * N).into())
 }
 
 fn check_id<const N: usize>(arguments: &Arguments) -> Result<(), String> {
@@ -144,7 +144,7 @@ fn check_id<const N: usize>(arguments: &Arguments) -> Result<(), String> {
 fn parse_int<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (text, base) = (arguments.text(0, view)?, arguments.int(1, view)?);
     let no_number = || {
-        RunError::from(format!("{text:.40?} is no whole number with base {base}", text = model::Short(&text)))
+        RunError::from(format!("{text:.40?} is not an integer in base {base}", text = model::Short(&text)))
     };
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),
@@ -168,12 +168,10 @@ fn parse_int<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
 }
 
 fn is_valid_luhn<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let Some(text) = arguments.value(0, view)?.to_text()? else { return Err("nil is no number".into()) };
+    let Some(text) = arguments.value(0, view)?.to_text()? else { return Err("nil is not a number".into()) };
     let digits = text.chars().filter(|character| *character != ' ').map(|character| character.to_digit(10));
     let Some(digits) = digits.collect::<Option<Vec<_>>>() else {
-        return Err(
-            format!("{text:.40?} has other characters than digits", text = model::Short(&text)).into()
-        );
+        return Err(format!("{text:.40?} contains non-digit characters", text = model::Short(&text)).into());
     };
     let sum = digits.iter().rev().enumerate().map(|(at, digit)| match at % 2 {
         0 => *digit,
@@ -196,8 +194,12 @@ fn is_in_cidr<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<
 
 fn is_in(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
     use std::net::IpAddr::{V4, V6};
-    let no_network =
-        || format!("{network:.60?} is no network, as in \"10.0.0.0/8\"", network = model::Short(&network));
+    let no_network = || {
+        format!(
+            "{network:.60?} is not a CIDR network such as \"10.0.0.0/8\"",
+            network = model::Short(&network)
+        )
+    };
     let (base, len) = network.split_once('/').ok_or_else(no_network)?;
     let base: std::net::IpAddr = base.parse().map_err(|_| no_network())?;
     let len = len.parse::<u32>().ok().filter(|len| *len <= if base.is_ipv4() { 32 } else { 128 });

@@ -17,7 +17,7 @@ pub(super) const ROWS: &[Row] = &[yields("URL", &[need("uri", Text)], url)];
 fn url<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, view)?;
     let pairs = match text.strip_prefix('?') {
-        _ if text.is_empty() => return Err("there is no address".into()),
+        _ if text.is_empty() => return Err("the URL is empty".into()),
         Some(query) => vec![("query".into(), parameters(query)?)],
         None => parts(&text)?,
     };
@@ -61,8 +61,9 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     put(&mut pairs, "url.domain", name.trim_matches(['[', ']']).to_owned().into());
     put(&mut pairs, "url.scheme", scheme.to_ascii_lowercase().into());
     if port.len() > 1 {
-        let port: i64 =
-            port[1..].parse().map_err(|_| format!("{:.20?} is no port", model::Short(&port[1..])))?;
+        let port: i64 = port[1..]
+            .parse()
+            .map_err(|_| format!("{:.20?} is not a valid port", model::Short(&port[1..])))?;
         put(&mut pairs, "url.port", port.into());
     }
     let mut add = |key: &str, value: Cow<'_, str>| {

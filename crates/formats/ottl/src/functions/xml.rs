@@ -17,7 +17,7 @@ pub(super) const ROWS: &[Row] = &[
         let text = arguments.text(0, view)?;
         let document = document(&text)?;
         if document.root_element().range().end != text.len() {
-            return Err("something follows after the XML".into());
+            return Err("unexpected content after the XML document".into());
         }
         Ok(Datum::Plain(element(document.root_element(), 0)?))
     }),
@@ -29,11 +29,11 @@ pub(super) const ROWS: &[Row] = &[
 const MAX_DEPTH: usize = 64;
 
 fn document(text: &str) -> Result<Document<'_>, RunError> {
-    Document::parse(text).map_err(|error| format!("this is no XML: {error}").into())
+    Document::parse(text).map_err(|error| format!("invalid XML: {error}").into())
 }
 
 fn check(depth: usize) -> Result<(), RunError> {
-    if depth < MAX_DEPTH { Ok(()) } else { Err("the XML has too many levels".into()) }
+    if depth < MAX_DEPTH { Ok(()) } else { Err("the XML is nested too deeply".into()) }
 }
 
 /// Converts an element to a map of its tag, content, attributes and children.

@@ -18,7 +18,7 @@ const DEVIATIONS: &str = include_str!("reference/deviations.txt");
 type Leaves = BTreeMap<String, Value>;
 
 #[test]
-fn statements_and_conditions_answer_as_the_reference_does() {
+fn results_match_reference_implementation() {
     let records: BTreeMap<String, Value> = serde_json::from_str(RECORDS).unwrap();
     let deviations: Vec<&str> =
         DEVIATIONS.lines().filter_map(|line| line.strip_prefix("- ")).map(|line| line.trim()).collect();
@@ -35,7 +35,7 @@ fn statements_and_conditions_answer_as_the_reference_does() {
         match deviation {
             Some(deviation) if !is_same => drop(seen.insert(*deviation)),
             _ if !is_same => wrong.push(format!(
-                "{line}\n  ours: {verdict} {message}\n  {}",
+                "{line}\n  actual: {verdict} {message}\n  {}",
                 serde_json::to_string(&leaves).unwrap()
             )),
             _ => {}
@@ -43,7 +43,7 @@ fn statements_and_conditions_answer_as_the_reference_does() {
     }
     let unused: Vec<_> = deviations.iter().filter(|deviation| !seen.contains(**deviation)).collect();
     assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
-    assert!(unused.is_empty(), "no deviations any more: {unused:#?}");
+    assert!(unused.is_empty(), "listed deviations no longer occur: {unused:#?}");
 }
 
 /// Runs a statement or condition. Returns the result, the changes and the last error message.

@@ -6,104 +6,102 @@ use ottl::{Condition, Context, Statement, infer};
 
 /// Invalid statements for the span context, with their error messages.
 const STATEMENTS: &[(&str, &str)] = &[
-    ("", "column 1: expected the name of a function, found the end"),
-    (r#"set(name, "x""#, "column 14: expected `)` or `,`, found the end"),
+    ("", "column 1: expected a function name, found end of input"),
+    (r#"set(name, "x""#, "column 14: expected `)` or `,`, found end of input"),
     (r#"set(name "x")"#, r#"column 10: expected `)` or `,`, found `"x"`"#),
     (
         r#"set(name, ExtractGrokPatterns(name, "%{S3_ACCESS_LOG}"))"#,
-        r#"column 11: `ExtractGrokPatterns`: there is no pattern `S3_ACCESS_LOG`; define it in the fourth argument, as in `["S3_ACCESS_LOG=…"]`"#,
+        r#"column 11: `ExtractGrokPatterns`: unknown pattern `S3_ACCESS_LOG`; define it in the fourth argument, such as `["S3_ACCESS_LOG=…"]`"#,
     ),
     (
         r#"set(name, ExtractGrokPatterns(name, "%{A}", false, ["A=%{A}%{A}"]))"#,
-        "column 11: `ExtractGrokPatterns`: the pattern has no end: definitions must not name each other in a circle",
+        "column 11: `ExtractGrokPatterns`: the pattern expands too far: definitions must not be cyclic",
     ),
-    ("set(name)", "column 1: `set` needs `value`: it takes (target, value)"),
+    ("set(name)", "column 1: `set` requires `value`: it takes (target, value)"),
     ("set(name, 1, 2)", "column 14: too many arguments: `set` takes (target, value)"),
-    (r#"set(nme, "x")"#, "column 5: `span` has no `nme`; did you mean `name`?"),
-    (r#"set(attribute["a"], 1)"#, "column 5: `span` has no `attribute`; did you mean `attributes`?"),
+    (r#"set(nme, "x")"#, "column 5: `span` has no field `nme`; did you mean `name`?"),
+    (r#"set(attribute["a"], 1)"#, "column 5: `span` has no field `attribute`; did you mean `attributes`?"),
     (
         "set(attributes.a, 1)",
-        r#"column 5: keys stand in brackets: write `attributes["a"]`, not `attributes.a`"#,
+        r#"column 5: keys require brackets: write `attributes["a"]`, not `attributes.a`"#,
     ),
     (
         r#"set(resorce.attributes["a"], 1)"#,
-        "column 5: `span` has no `resorce.attributes`; did you mean `resource`?",
+        "column 5: `span` has no field `resorce.attributes`; did you mean `resource`?",
     ),
     (
         "set(log.body, 1)",
-        "column 5: `log` is not known in the context `span`, only `span`, `scope`, `instrumentation_scope`, `resource`",
+        "column 5: `log` is not available in the context `span`; expected one of `span`, `scope`, \
+         `instrumentation_scope`, `resource`",
     ),
-    (r#"set(name["a"], 1)"#, "column 10: `name` has no keys"),
+    (r#"set(name["a"], 1)"#, "column 10: `name` cannot be indexed"),
     (
         r#"set(resource.cache["a"], 1)"#,
-        "column 5: there is one cache here: write `cache`, not `resource.cache`",
+        "column 5: only the cache of the current context is available: write `cache`, not `resource.cache`",
     ),
     (
         r#"set(resource.schema_url, "x")"#,
-        "column 5: `resource.schema_url`: the address of the schema can't be read or changed",
+        "column 5: `resource.schema_url`: the schema URL cannot be read or modified",
     ),
-    (r#"sett(name, "x")"#, "column 1: there is no function `sett`; did you mean `set`?"),
-    (
-        r#"Concat([name], "")"#,
-        "column 1: `Concat` only yields a value; a statement begins with a function that edits",
-    ),
+    (r#"sett(name, "x")"#, "column 1: unknown function `sett`; did you mean `set`?"),
+    (r#"Concat([name], "")"#, "column 1: `Concat` is a converter; a statement must start with an editor"),
     (
         r#"set(name, concat([name], ""))"#,
-        "column 11: `concat` yields no value: functions that do begin with a capital",
+        "column 11: `concat` returns no value: converter names start with an uppercase letter",
     ),
-    (
-        r#"set(name, Contact([name], ""))"#,
-        "column 11: there is no function `Contact`; did you mean `Concat`?",
-    ),
-    (r#"set(name, Concat(name, ""))"#, "column 18: `vals` of `Concat` has to be a list in brackets"),
+    (r#"set(name, Contact([name], ""))"#, "column 11: unknown function `Contact`; did you mean `Concat`?"),
+    (r#"set(name, Concat(name, ""))"#, "column 18: `vals` of `Concat` must be a list literal"),
     (
         r#"set(name, Concat([name], delimitr=""))"#,
         "column 35: `Concat` has no parameter `delimitr`; did you mean `delimiter`?",
     ),
-    (r#"set(name, Concat(vals=[name], ""))"#, "column 31: arguments without a name must come first"),
-    (r#"set("name", 1)"#, "column 5: `target` of `set` has to be a path"),
+    (
+        r#"set(name, Concat(vals=[name], ""))"#,
+        "column 31: positional arguments must come before named arguments",
+    ),
+    (r#"set("name", 1)"#, "column 5: `target` of `set` must be a path"),
     (
         "set(kind, SPAN_KIND_SERVR)",
-        "column 11: the context `span` knows no `SPAN_KIND_SERVR`; did you mean `SPAN_KIND_SERVER`?",
+        "column 11: unknown name `SPAN_KIND_SERVR` in the `span` context; did you mean `SPAN_KIND_SERVER`?",
     ),
-    (r#"set(name, "\d")"#, r#"column 11: `\d` is no escape: a backslash is written `\\`"#),
-    (r#"set(name, "x)"#, "column 11: a text without its closing quote"),
-    ("set(name, 'x')", "column 11: texts stand in double quotes"),
-    ("set(name, 0x123)", "column 11: `0x123` has half a byte: write two digits for each"),
-    ("set(name, 99999999999999999999)", "column 11: `99999999999999999999` is no number of 64 bits"),
-    (r#"set(name, "x") if name == "y""#, "column 16: expected `where` or the end, found `if`"),
-    (r#"set(name, "x") where name"#, "column 26: expected a comparison, as in `… == true`, found the end"),
+    (r#"set(name, "\d")"#, r#"column 11: invalid escape `\d`: write a backslash as `\\`"#),
+    (r#"set(name, "x)"#, "column 11: unterminated string literal"),
+    ("set(name, 'x')", "column 11: strings must use double quotes"),
+    ("set(name, 0x123)", "column 11: `0x123` has an odd number of digits: write two digits per byte"),
+    ("set(name, 99999999999999999999)", "column 11: `99999999999999999999` is not a 64-bit integer"),
+    (r#"set(name, "x") if name == "y""#, "column 16: expected `where` or end of input, found `if`"),
+    (
+        r#"set(name, "x") where name"#,
+        "column 26: expected a comparison such as `… == true`, found end of input",
+    ),
     (r#"set(name, "x") where name = "y""#, "column 27: expected `==`, found `=`"),
-    (r#"set(name, "x") where (name == "y""#, "column 34: expected `and`, `or` or `)`, found the end"),
-    (r#"set(name, "x") where name == "y" and"#, "column 37: expected a value, found the end"),
+    (r#"set(name, "x") where (name == "y""#, "column 34: expected `and`, `or` or `)`, found end of input"),
+    (r#"set(name, "x") where name == "y" and"#, "column 37: expected a value, found end of input"),
     (
         r#"set(attributes["ä"], "x") where IsMatch(name, "[")"#,
         "column 47: error parsing regexp: missing closing ]: `[`",
     ),
     (
         r#"set(name, "x") where IsMatch(name, 5)"#,
-        "column 36: `pattern` of `IsMatch` has to be a text, found a whole number",
+        "column 36: `pattern` of `IsMatch` must be a string, found an integer",
     ),
     (
         r#"replace_pattern(name, "(?=x)", "")"#,
         "column 23: error parsing regexp: invalid or unsupported Perl syntax: `(?=`",
     ),
-    (r#"replace_match(name, "a[", "")"#, r#"column 21: "a[" has a bracket or brace that isn't closed"#),
-    (
-        r#"replace_pattern(name, "x", "y", SHA)"#,
-        "column 33: there is no function `SHA`; did you mean `SHA1`?",
-    ),
+    (r#"replace_match(name, "a[", "")"#, r#"column 21: "a[" has an unclosed bracket or brace"#),
+    (r#"replace_pattern(name, "x", "y", SHA)"#, "column 33: unknown function `SHA`; did you mean `SHA1`?"),
     (
         r#"limit(attributes, 1, ["a", "b"])"#,
-        "column 1: `limit`: the limit 1 is less than the keys that always stay",
+        "column 1: `limit`: the limit 1 is less than the number of priority keys",
     ),
     (
         r#"merge_maps(attributes, cache, "upset")"#,
-        r#"column 1: `merge_maps`: `strategy` is "insert", "update" or "upsert""#,
+        r#"column 1: `merge_maps`: `strategy` must be "insert", "update" or "upsert""#,
     ),
     (
         "convert_sum_to_gauge()",
-        "column 1: `convert_sum_to_gauge` is only known in the context `metric`, not in `span`",
+        "column 1: `convert_sum_to_gauge` is available only in the context `metric`, not in `span`",
     ),
     (
         r#"set_semconv_span_name("1.10.0")"#,
@@ -111,24 +109,22 @@ const STATEMENTS: &[(&str, &str)] = &[
     ),
     (
         r#"set(name, GetXML(name, "/a"))"#,
-        "column 11: `GetXML` is not supported: XML can only be read as a whole, with `ParseXML` or `ParseSimplifiedXML`",
+        "column 11: `GetXML` is not supported: only whole XML documents can be parsed; use `ParseXML` or \
+         `ParseSimplifiedXML`",
     ),
-    (
-        "set(name, Filter([1], (i, v) => v == 1))",
-        "column 25: functions of one's own (`=>`) are not supported",
-    ),
-    (r#"set(start_time, Time("2024", "%Q"))"#, "column 30: times have no `%Q`"),
-    (r#"set(start_time, Time("2024", "%Y", "Berlin"))"#, r#"column 36: there is no time zone "Berlin""#),
-    (r#"set(attributes["a"][1.5], 1)"#, "column 21: a key is a text or a whole number"),
-    (r#"set(attributes["a"].b, 1)"#, "column 16: keys can only stand at the end of a path"),
+    ("set(name, Filter([1], (i, v) => v == 1))", "column 25: lambda functions (`=>`) are not supported"),
+    (r#"set(start_time, Time("2024", "%Q"))"#, "column 30: unknown time format directive `%Q`"),
+    (r#"set(start_time, Time("2024", "%Y", "Berlin"))"#, r#"column 36: unknown time zone "Berlin""#),
+    (r#"set(attributes["a"][1.5], 1)"#, "column 21: a key must be a string or an integer"),
+    (r#"set(attributes["a"].b, 1)"#, "column 16: keys are allowed only at the end of a path"),
     (
         r#"set(attributes["a"], TraceID("12"))"#,
-        "column 22: `TraceID`: an ID has 16 bytes or 32 hexadecimal digits",
+        "column 22: `TraceID`: an ID must have 16 bytes or 32 hexadecimal digits",
     ),
 ];
 
 #[test]
-fn a_mistake_in_a_statement_is_told_with_its_place() {
+fn statement_errors_report_column_and_cause() {
     let told: Vec<(&str, String)> = STATEMENTS
         .iter()
         .map(|(text, _)| (*text, Statement::parse(text, Context::Span).unwrap_err().to_string()))
@@ -139,16 +135,16 @@ fn a_mistake_in_a_statement_is_told_with_its_place() {
 }
 
 #[test]
-fn a_condition_is_no_value() {
+fn bare_path_is_not_a_condition() {
     let error = Condition::parse("attributes[\"a\"]", Context::Log).unwrap_err();
     assert_eq!(
         (error.column, error.to_string().as_str()),
-        (16, "column 16: expected a comparison, as in `… == true`, found the end")
+        (16, "column 16: expected a comparison such as `… == true`, found end of input")
     );
 }
 
 #[test]
-fn the_lowest_context_that_is_named_is_found() {
+fn infers_lowest_referenced_context() {
     let found = |statements: &[&str], conditions: &[&str], kind| {
         infer(statements.iter().copied(), conditions.iter().copied(), kind)
             .map(Context::name)
@@ -167,13 +163,13 @@ fn the_lowest_context_that_is_named_is_found() {
             &[set, "set(attributes[\"a\"], 1)"][..],
             &[][..],
             Kind::Traces,
-            "statement 2, column 5: `attributes` has to begin with what it belongs to, as in `span.attributes`",
+            "statement 2, column 5: `attributes` must start with a context name, such as `span.attributes`",
         ),
         (
             &[],
             &["span.name == \"a\""],
             Kind::Logs,
-            "condition 1, column 1: logs have no `span`, only log, scope, resource",
+            "condition 1, column 1: logs have no context `span`; expected one of log, scope, resource",
         ),
         (
             &[set, "set(resource.attributes[\"a\"], )"],
@@ -185,9 +181,14 @@ fn the_lowest_context_that_is_named_is_found() {
             &[set],
             &["IsRootSpan()"],
             Kind::Logs,
-            "condition 1, column 1: neither `resource` nor a context below it knows `IsRootSpan`",
+            "condition 1, column 1: `IsRootSpan` is not defined in `resource` or any context below it",
         ),
-        (&[], &["true"], Kind::Logs, "column 1: no path says what it works on, as in `log.attributes`"),
+        (
+            &[],
+            &["true"],
+            Kind::Logs,
+            "column 1: cannot infer the context: no path has a context prefix, such as `log.attributes`",
+        ),
     ] {
         assert_eq!(found(statements, conditions, kind), Err(message.to_owned()));
     }
@@ -201,7 +202,7 @@ fn the_lowest_context_that_is_named_is_found() {
 const CONTEXTS: &str = include_str!("reference/contexts.jsonl");
 
 #[test]
-fn contexts_are_those_of_the_reference() {
+fn inferred_contexts_match_reference_implementation() {
     let mut wrong = Vec::new();
     for line in CONTEXTS.lines() {
         let answer: Vec<String> = serde_json::from_str(line).unwrap();
@@ -213,7 +214,7 @@ fn contexts_are_those_of_the_reference() {
                 .map(|()| context.name())
         });
         if found.as_ref().map_or("", |name| name) != answer[0] {
-            wrong.push(format!("{line}\n  ours: {found:?}"));
+            wrong.push(format!("{line}\n  actual: {found:?}"));
         }
     }
     assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));

@@ -32,7 +32,7 @@ fn pieces() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_text_makes_the_parser_panic(text in prop_oneof![pieces(), any::<String>()]) {
+    fn parser_never_panics(text in prop_oneof![pieces(), any::<String>()]) {
         for context in Context::ALL {
             let statement = Statement::parse(&text, context);
             let condition = Condition::parse(&text, context);
@@ -44,7 +44,7 @@ proptest! {
     }
 
     #[test]
-    fn what_parses_runs_on_anything(
+    fn valid_statements_keep_telemetry_valid(
         texts in prop::collection::vec(prop_oneof![3 => texts(), 1 => pieces()], 60),
         context in prop::sample::select(Context::ALL.to_vec()),
         record in any::<prop::sample::Index>(),
@@ -81,7 +81,7 @@ fn records(kind: Kind) -> Vec<String> {
 }
 
 #[test]
-fn what_is_nested_too_deeply_is_refused() {
+fn excessive_nesting_is_rejected() {
     for (open, close) in [("(", ")"), ("[", "]"), ("not (", ")"), ("Len(", ")"), ("attributes[", "]")] {
         let text = format!("{}1{} == 1", open.repeat(50_000), close.repeat(50_000));
         assert!(Condition::parse(&text, Context::Span).is_err(), "{open}");

@@ -187,16 +187,16 @@ impl<D: Discovery> Discoverer<D> {
         if error != info.last_error {
             let component = context.setup().id();
             if error.is_empty() {
-                tracing::info!(component_id = component, "finding targets works again");
+                tracing::info!(component_id = component, "target discovery recovered");
             } else {
                 let stay = stay(info, self.is_current);
-                tracing::warn!(component_id = component, error, "finding targets failed: {stay}");
+                tracing::warn!(component_id = component, error, targets = %stay, "target discovery failed");
             }
         }
         info.last_error = error;
         report(info, &remark, self.is_current, context);
         if !remark.is_empty() && remark != self.remark {
-            tracing::warn!(component_id = context.setup().id(), "{remark}");
+            tracing::warn!(component_id = context.setup().id(), warning = %remark, "target discovery is degraded");
         }
         self.remark = remark;
     }
@@ -215,9 +215,9 @@ impl<D: Discovery> Discoverer<D> {
                 tracing::error!(
                     component_id = context.setup().id(),
                     error,
-                    "the new arguments can't be used, the last good ones stay"
+                    "invalid arguments; keeping the last valid ones"
                 );
-                context.health().update_failed(format!("the last good arguments stay: {error}"));
+                context.health().update_failed(format!("keeping the last valid arguments: {error}"));
                 info.arguments_error = error;
             }
         }
@@ -226,7 +226,7 @@ impl<D: Discovery> Discoverer<D> {
 
 fn report<D: Discovery>(info: &DebugInfo, remark: &str, is_current: bool, context: &Context<Discoverer<D>>) {
     if !info.arguments_error.is_empty() {
-        context.health().unhealthy(format!("the last good arguments stay: {}", info.arguments_error));
+        context.health().unhealthy(format!("keeping the last valid arguments: {}", info.arguments_error));
     } else if !info.last_error.is_empty() {
         context.health().unhealthy(format!("{}: {}", stay(info, is_current), info.last_error));
     } else {
@@ -241,14 +241,14 @@ fn report<D: Discovery>(info: &DebugInfo, remark: &str, is_current: bool, contex
 /// Describes the exported targets after a complete or partial failure.
 fn stay(info: &DebugInfo, is_current: bool) -> String {
     if is_current {
-        return format!("{} targets, some from before or missing", info.targets);
+        return format!("{} targets, some stale or missing", info.targets);
     }
     let from = if info.former_source.is_empty() {
         String::new()
     } else {
-        format!(", found by {}", info.former_source)
+        format!(", discovered from {}", info.former_source)
     };
-    format!("{} targets stay from before{from}", info.targets)
+    format!("keeping {} previous targets{from}", info.targets)
 }
 
 /// Waits until the interval has elapsed or a change triggers an early refresh.

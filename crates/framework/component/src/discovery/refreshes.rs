@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refreshes_are_counted_under_the_known_names() {
+    fn refresh_metrics_use_prometheus_names() {
         let registry = Registry::new();
         let metrics = RefreshMetrics::new(&registry, "http").unwrap();
         metrics.observe(Duration::from_millis(500), true);

@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn the_heaviest_format_that_there_is_wins() {
+    fn highest_weighted_supported_format_wins() {
         let prometheus = "application/openmetrics-text;version=1.0.0;escaping=allow-utf-8;q=0.6,text/plain;version=0.0.4;q=0.3,*/*;q=0.2";
         assert!(wants(prometheus));
         assert!(wants("application/vnd.google.protobuf;q=0.9,application/openmetrics-text;q=0.5"));

@@ -180,7 +180,7 @@ impl<E: Exporter> Component for Exporting<E> {
                             break;
                         }
                         Err(error) => {
-                            let refused = format!("the last good arguments stay: {error}");
+                            let refused = format!("keeping the last valid arguments: {error}");
                             self.0.troubles.lock().refused = Some(refused.clone());
                             self.0.tell();
                             context.health().update_failed(refused);
@@ -290,7 +290,7 @@ fn patience(headers: &HeaderMap) -> Duration {
 /// Fails if this process has no HTTP server.
 pub fn offered(setup: &Setup) -> Result<Arc<SelfMetrics>, BuildError> {
     let own = setup.services().get::<SelfMetrics>();
-    own.ok_or_else(|| BuildError::new("components are not reached over HTTP here"))
+    own.ok_or_else(|| BuildError::new("this process has no HTTP server to expose component metrics"))
 }
 
 /// Builds the target that scrapes the component `id` of type `name` through the collector's own HTTP server.
@@ -319,8 +319,11 @@ pub fn build_info(exporter: &str, out: &mut Families) {
     };
     let labels =
         [("goarch", architecture), ("goos", std::env::consts::OS), ("version", env!("CARGO_PKG_VERSION"))];
-    out.gauge(format!("{exporter}_build_info"), "Which program shows these metrics; the value is 1.")
-        .add(&labels, 1.0);
+    out.gauge(
+        format!("{exporter}_build_info"),
+        "Build information about the exporter. The value is always 1.",
+    )
+    .add(&labels, 1.0);
 }
 
 /// Builds a response with a content type.
@@ -335,7 +338,7 @@ pub fn reply(status: StatusCode, content_type: &'static str, body: Bytes) -> Htt
 /// Builds the 404 response for paths other than `/metrics`.
 #[must_use]
 pub fn not_found() -> HttpReply {
-    reply(StatusCode::NOT_FOUND, TEXT, "only /metrics is here\n".into())
+    reply(StatusCode::NOT_FOUND, TEXT, "not found; only /metrics is available\n".into())
 }
 
 /// The delay before an exporter's background work is restarted.
@@ -350,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_target_leads_to_the_component() {
+    fn target_points_to_the_component_path() {
         let target =
             target("prometheus.exporter.static.a", "prometheus.exporter.static", "i", "alloy.internal:12345")
                 .0;

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn families_stay_together_and_what_is_empty_or_taken_back_is_left_out() {
+    fn groups_families_and_omits_empty_or_rolled_back_ones() {
         let mut page = Page::default();
         page.counter("a_total", "A.").add(&[("of", "\"1\"\n")], 1e12);
         page.gauge("empty", "Nothing.");

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trouble_lasts_until_the_same_scrape_has_none() {
+    fn error_persists_until_the_same_query_succeeds() {
         let (mut troubles, health) = (Troubles::default(), HealthCell::default());
         let told = |troubles: &mut Troubles, own: Option<&str>| {
             troubles.tell("id", own.map(str::to_owned), &health);
@@ -91,9 +91,9 @@ mod tests {
             told(&mut troubles, Some("no module x")),
             ("healthy", "a is down; no module x".to_owned())
         );
-        troubles.refused = Some("the last good arguments stay".to_owned());
+        troubles.refused = Some("keeping the last valid arguments".to_owned());
         assert!(troubles.take("target=a", Vec::new()));
-        assert_eq!(told(&mut troubles, None), ("unhealthy", "the last good arguments stay".to_owned()));
+        assert_eq!(told(&mut troubles, None), ("unhealthy", "keeping the last valid arguments".to_owned()));
         troubles.clear();
         assert_eq!(told(&mut troubles, None), ("healthy", "waiting for scrapes".to_owned()));
     }

@@ -77,10 +77,13 @@ impl Common {
 impl Matcher {
     fn check(&self) -> Result<(), String> {
         if !["=", "!=", "=~", "!~"].contains(&self.match_type.as_str()) {
-            return Err(format!("match_type {:?} is none of =, !=, =~, !~", self.match_type));
+            return Err(format!("invalid match_type {:?}: expected =, !=, =~ or !~", self.match_type));
         }
         if self.value.is_empty() == self.value_from_label.is_empty() {
-            return Err(format!("the matcher for {} needs either value or value_from_label", self.name));
+            return Err(format!(
+                "the matcher for {} must set exactly one of value and value_from_label",
+                self.name
+            ));
         }
         Ok(())
     }
@@ -95,7 +98,7 @@ pub fn check(sync_interval: Duration, prefix: &str, separator: &str) -> Result<(
         return Err("sync_interval must be greater than 0".to_owned());
     }
     if prefix.is_empty() || separator.is_empty() {
-        return Err("the prefix and the separator of namespaces must not be empty".to_owned());
+        return Err("the namespace prefix and separator must not be empty".to_owned());
     }
     Ok(())
 }

@@ -81,7 +81,7 @@ pub(super) struct Rule {
     pub annotations: BTreeMap<String, String>,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_zero(limit: &i64) -> bool {
     *limit == 0
 }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sent_equals_what_is_shown() {
+    fn sent_group_equals_returned_group() {
         let written = serde_json::json!({
             "name": "g", "interval": "60s", "limit": 0, "query_offset": "0s", "labels": null,
             "partial_response_strategy": "warn",

@@ -225,7 +225,7 @@ mod tests {
 
     /// The results agree with Prometheus' parser for all 2,066 queries in its tests.
     #[test]
-    fn selectors_of_promql_are_found() {
+    fn matchers_are_added_to_promql_selectors() {
         for (query, wanted) in [
             ("up", "up{*}"),
             ("up{}", "up{*}"),
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn selectors_of_logql_are_found() {
+    fn matchers_are_added_to_logql_selectors() {
         let query = "sum by (app) (count_over_time({app=\"x\"} |= `{{` | json | level != \"info\" | line_format \"{{.a}}\" [5m])) > 0";
         assert_eq!(set(query, Language::LogQl), query.replace("{app=\"x\"}", "{app=\"x\",*}"));
     }

@@ -121,7 +121,10 @@ impl<R: Ruler> Mirror for Rules<R> {
         };
         Applied {
             failures,
-            summary: format!("{} groups are in the ruler", groups.values().map(Vec::len).sum::<usize>()),
+            summary: format!(
+                "{} groups are synced to the ruler",
+                groups.values().map(Vec::len).sum::<usize>()
+            ),
             info: DebugInfo { prometheus_rule: rules.iter().map(info).collect() },
         }
     }
@@ -163,12 +166,12 @@ impl<R: Ruler> Rules<R> {
                 let set = self.service.ask(Method::POST, path, &[namespace], body.into()).await;
                 let set = set.and_then(|answer| answer.ok_or_else(|| self.service.unknown(path)));
                 set.map_err(|failure| failure.of(&format!("group {} of {namespace}", group.name)))?;
-                tracing::info!(namespace, group = group.name, "the ruler has a new or changed group");
+                tracing::info!(namespace, group = group.name, "created or updated a rule group");
             }
             // A group that does not exist counts as deleted.
             Change::Delete(namespace, group) => {
                 self.service.ask(Method::DELETE, path, &[namespace, group], Bytes::new()).await?;
-                tracing::info!(namespace, group, "a group was deleted from the ruler");
+                tracing::info!(namespace, group, "deleted a rule group");
             }
         }
         Ok(())
@@ -178,7 +181,8 @@ impl<R: Ruler> Rules<R> {
 /// Parses the ruler's list of groups.
 fn read(text: &[u8]) -> Result<Groups, Failure> {
     let groups = syntax::from_yaml(&String::from_utf8_lossy(text));
-    let groups = groups
-        .map_err(|error| Failure::passing(format!("the answer of the ruler is no list of rules: {error}")));
+    let groups = groups.map_err(|error| {
+        Failure::passing(format!("failed to parse the ruler's response as rule groups: {error}"))
+    });
     Ok(groups?.unwrap_or_default())
 }

@@ -57,7 +57,7 @@ impl Engine {
             let applied = timeout_at(deadline, control.applied()).await.unwrap_or_else(|_| {
                 Err(format!(
                     "the component is busy and has not applied its arguments within {CONFIRM_TIMEOUT:?}; \
-                     reload again to see the result"
+                     reload again to check the result"
                 ))
             });
             rejections.extend(applied.err().map(|reason| (position, reason)));

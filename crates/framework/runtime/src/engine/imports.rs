@@ -92,7 +92,7 @@ impl Imports {
                     tracing::warn!(
                         component_id = &*id,
                         error,
-                        "can't keep the definitions for a start without network"
+                        "failed to cache the imported definitions for offline startup"
                     );
                 }
             });
@@ -158,7 +158,7 @@ impl Look {
         }
         let folders: BTreeSet<PathBuf> = files.iter().flat_map(|file| folders_of(&file.path)).collect();
         for blind in self.watcher.watch(folders) {
-            tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "the system does not tell of changes; looking now and then instead");
+            tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "file system notifications are unavailable; falling back to polling");
         }
         is_unknown
     }

@@ -79,15 +79,12 @@ impl Engine {
         match self.replace(source, Asker::Content).await {
             Ok(report) => {
                 self.note_mended();
-                tracing::info!(
-                    components = report.components,
-                    "definitions or items changed and were taken over"
-                );
+                tracing::info!(components = report.components, "applied changed imports or foreach items");
             }
             Err(LoadError::Stopped) => {}
             Err(error) => {
                 let reason = error.to_string();
-                tracing::error!(error = reason, "definitions or items changed and can't be used whole");
+                tracing::error!(error = reason, "failed to fully apply changed imports or foreach items");
                 for node in changed.iter().filter_map(|id| self.graph.get(id)).filter(|_| !error.is_adopted())
                 {
                     node.live.evaluation_failed(&reason);
@@ -225,7 +222,7 @@ impl Engine {
             if timeout(HANDOVER, task.clone().finished()).await.is_err() {
                 tracing::warn!(
                     component_id = &*id,
-                    "removed component did not finish in time for its successor; aborting it"
+                    "removed component did not stop before its replacement started; aborting it"
                 );
                 abort(task).await;
             }
@@ -250,7 +247,7 @@ impl Engine {
             removed.iter().filter(|node| node.dependants.is_empty()).cloned().collect();
         self.remove(removed, gate);
         if timeout(HANDOVER, join_all(sources.iter().map(|node| node.live.way_is_free()))).await.is_err() {
-            tracing::warn!("removed components take long to finish; what is new starts beside them");
+            tracing::warn!("removed components are slow to stop; starting new components anyway");
         }
         self.start(&graph, updates);
         drop(open_gate);

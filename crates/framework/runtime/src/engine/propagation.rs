@@ -126,8 +126,14 @@ impl Engine {
             }
             Evaluated::Failed(failure) => {
                 let has_run = node.live.exports().is_some();
-                let stays = if has_run { "; the last good arguments stay" } else { ": it does not run" };
-                tracing::warn!(component_id = &*node.id, error = failure.reason, "evaluation failed{stays}");
+                let stays =
+                    if has_run { "keeping the last valid arguments" } else { "the component is not running" };
+                tracing::warn!(
+                    component_id = &*node.id,
+                    error = failure.reason,
+                    effect = stays,
+                    "evaluation failed"
+                );
                 // A failed component is restarted with its last good arguments despite the error.
                 let is_restarted = node.live.control().is_some() && node.live.task().is_none();
                 node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);

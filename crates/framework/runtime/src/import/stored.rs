@@ -45,7 +45,7 @@ pub(crate) fn read(folder: &Path) -> Option<(Offered, String)> {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => {
-            tracing::warn!(%file, %error, "cannot read the cached configuration; waiting for its source");
+            tracing::warn!(%file, %error, "failed to read the cached configuration; waiting for its source");
             return None;
         }
     };
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_and_what_is_broken_is_not() {
+    fn cache_round_trips_and_corrupt_file_is_ignored() {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(read(directory.path()), None);
         write(directory.path(), &offered(), "k").unwrap();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_altered_cache_is_not_used_and_is_set_aside() {
+    fn altered_cache_is_ignored_and_renamed() {
         let (directory, bytes) = written();
         let altered = String::from_utf8(bytes).unwrap().replace("value = 15", "value = 16");
         fs::write(directory.path().join(FILE), &altered).unwrap();

@@ -50,7 +50,7 @@ pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block
             Stmt::Attribute(attribute) => {
                 let message = format!("unrecognized attribute {}", attribute.name.name);
                 let error = Diagnostic::error(&attribute.file, attribute.name.span, message);
-                findings.push(error.with_help(Some("only blocks may stand at the top level")));
+                findings.push(error.with_help(Some("only blocks are allowed at the top level")));
             }
         }
     }
@@ -137,8 +137,8 @@ impl Sorting<'_> {
     fn sort(&mut self, block: &Block) -> Sort {
         let name = block.full_name();
         if self.place == Place::Import && name != "declare" && !name.starts_with(setting::IMPORTS) {
-            let message = format!("block {name:?} may not stand in imported text");
-            self.error(block, message, Some("put it into a `declare` block".to_owned()));
+            let message = format!("block {name:?} is not allowed in imported content");
+            self.error(block, message, Some("move it into a `declare` block".to_owned()));
             return Sort::Foreign;
         }
         if let Some(setting) = Setting::by_name(&name) {
@@ -158,7 +158,7 @@ impl Sorting<'_> {
             return sort;
         }
         let name = block.full_name();
-        let help = format!("write `{name} \"name\" {{`");
+        let help = format!("use `{name} \"name\" {{`");
         self.error(block, format!("block {name:?} must have a label"), Some(help));
         Sort::Foreign
     }
@@ -252,7 +252,7 @@ impl Sorting<'_> {
             return self.once(name, block).unwrap_or(Sort::Node(Kind::Component(registration)));
         }
         if block.label.is_none() {
-            let help = format!("write `{name} \"default\" {{`");
+            let help = format!("use `{name} \"default\" {{`");
             self.error(block, format!("component {name:?} must have a label"), Some(help));
             return Sort::Unusable;
         }

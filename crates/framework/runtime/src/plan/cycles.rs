@@ -173,12 +173,12 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_referred_to_comes_first_and_else_the_order_is_kept() {
+    fn dependencies_come_first_and_order_is_otherwise_kept() {
         assert_eq!(groups(&[&[2], &[], &[3], &[]]), [[3], [2], [0], [1]]);
     }
 
     #[test]
-    fn cycles_are_groups_and_what_hangs_on_them_is_not() {
+    fn only_cycle_members_form_a_group() {
         assert_eq!(groups(&[&[1], &[2], &[1, 3], &[]]), [vec![3], vec![1, 2], vec![0]]);
         assert_eq!(groups(&[&[1], &[2], &[0], &[4], &[3]]), [vec![0, 1, 2], vec![3, 4]]);
     }

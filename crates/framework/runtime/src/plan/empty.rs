@@ -23,7 +23,7 @@ pub(super) fn warning(files: &[File]) -> Option<Diagnostic> {
         .find_map(|file| Some((file, file.comments.iter().find(|comment| holds_blocks(comment))?)));
     Some(match swallowed {
         Some((file, comment)) => {
-            let help = "all of this line is a comment; if its line ends were lost, put them back";
+            let help = "this whole line is a comment; if the file lost its line breaks, restore them";
             Diagnostic { file: file.name.clone(), ..warning(comment.span) }.with_help(Some(help))
         }
         None => warning(Span::default()),

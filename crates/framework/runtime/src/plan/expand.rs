@@ -188,7 +188,7 @@ impl<'a> Expansion<'a> {
         if !self.is_full && self.nodes.len().max(self.modules) >= MAX_NODES {
             self.is_full = true;
             let message =
-                format!("the configuration has more than {MAX_NODES} blocks, those of its modules included");
+                format!("the configuration has more than {MAX_NODES} blocks, including those in modules");
             self.told.add(module, [Diagnostic::error(block.file(), block.header_span(), message)]);
         }
         !self.is_full
@@ -303,9 +303,10 @@ impl<'a> Expansion<'a> {
     ) -> Option<Arc<Definitions>> {
         self.sources.extend(text.texts.clone());
         if self.importing.iter().any(|outer| outer.hash == text.hash && outer.directory == text.directory) {
-            let message = format!("{} imports a text that it stands in itself", block.id());
+            let message = format!("{} creates an import cycle", block.id());
             let error = Diagnostic::error(block.file(), block.header_span(), message);
-            self.told.add(&names.module, [error.with_help(Some("move what both need into a third file"))]);
+            self.told
+                .add(&names.module, [error.with_help(Some("move the shared definitions into a third file"))]);
             return None;
         }
         let scope = match &text.directory {
@@ -342,7 +343,7 @@ impl<'a> Expansion<'a> {
         let wrong = if outer.uses().any(|(_, inside)| Arc::ptr_eq(inside, template)) {
             format!("{} contains itself", template.id())
         } else if outer.uses().count() >= MAX_DEPTH {
-            format!("more than {MAX_DEPTH} modules stand in each other")
+            format!("modules are nested more than {MAX_DEPTH} levels deep")
         } else {
             return Some(outer.inner(local_path, block, template, scope));
         };
@@ -397,7 +398,7 @@ fn given(block: &Block, declare: &Declare, names: &Arc<Names>, findings: &mut Di
             None => {
                 let message = format!("missing required argument {:?} to module", argument.name);
                 let help =
-                    argument.default.as_ref().map(|_| "its default counts only with `optional = true`");
+                    argument.default.as_ref().map(|_| "its default applies only with `optional = true`");
                 let error = Diagnostic::error(block.file(), block.header_span(), message);
                 findings.push(error.with_help(help));
                 continue;

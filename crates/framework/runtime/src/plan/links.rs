@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_fragments_are_cut_at_the_dots() {
+    fn leading_segments_splits_at_dots() {
         assert_eq!(fragments("a.b.c", 1), "a");
         assert_eq!(fragments("a.b.c", 2), "a.b");
         assert_eq!(fragments("a.b.c", 3), "a.b.c");

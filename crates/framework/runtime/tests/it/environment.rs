@@ -33,7 +33,7 @@ async fn an_unset_variable_is_a_warning_and_one_unhealthy_component() {
 }
 
 #[tokio::test]
-async fn an_unset_variable_whose_empty_text_would_do_is_told_too_unless_something_else_is_given() {
+async fn unset_variable_warns_unless_it_has_a_fallback() {
     let text = "fake.node \"a\" { value = { a = sys.env(\"RUNTIME_TEST_NEVER_SET\"), b = sys.env(\"PATH\") } }\n\
                 fake.node \"b\" { value = { a = coalesce(sys.env(\"RUNTIME_TEST_NEVER_SET\"), fake.node.a.out, \"\"), \
                 b = sys.env(\"RUNTIME_TEST_NEVER_SET\") == \"on\" } }";
@@ -43,7 +43,7 @@ async fn an_unset_variable_whose_empty_text_would_do_is_told_too_unless_somethin
 }
 
 #[tokio::test]
-async fn a_component_without_its_variable_costs_others_only_itself() {
+async fn unset_variable_does_not_affect_other_components() {
     let world = World::new();
     let config = |count: &str| {
         let to = "fake.node \"to\" { forward_to = [fake.slot.bad.receiver, fake.slot.good.receiver] }";
@@ -57,13 +57,16 @@ async fn a_component_without_its_variable_costs_others_only_itself() {
 }
 
 #[tokio::test]
-async fn a_module_on_another_machine_is_a_warning_until_it_is_needed() {
+async fn missing_import_directory_warns_only_in_validation() {
     let folder = tempfile::tempdir().unwrap();
     let config = |file: &str| {
         format!("import.file \"m\" {{ filename = {:?} }}\nm.web \"a\" {{ }}", folder.path().join(file))
     };
     let elsewhere = checked(&config("modules/web.alloy"));
-    assert!(!elsewhere.has_errors() && told(&elsewhere)[0].contains("is not on this machine"), "{elsewhere}");
+    assert!(
+        !elsewhere.has_errors() && told(&elsewhere)[0].contains("does not exist on this machine"),
+        "{elsewhere}"
+    );
     assert!(checked(&config("wbe.alloy")).has_errors());
     assert!(World::new().load(&config("modules/web.alloy")).await.is_err());
 }
@@ -77,11 +80,11 @@ async fn a_configuration_without_components_is_loaded_with_a_warning() {
     }
     let swallowed = checked("// Our nodes. fake.node \"a\" { count = 1 }");
     assert_eq!(told(&swallowed), [format!("test.alloy:1:1: {nothing}")]);
-    assert!(swallowed.iter().next().unwrap().help.as_ref().unwrap().contains("line ends"));
+    assert!(swallowed.iter().next().unwrap().help.as_ref().unwrap().contains("line breaks"));
 }
 
 #[tokio::test]
-async fn lines_that_end_with_carriage_returns_alone_are_lines() {
+async fn bare_carriage_returns_are_line_endings() {
     let findings = checked("// Our nodes.\rfake.node \"a\" {\r\tcount = \"x\"\r}\r");
     let told = told(&findings);
     assert!(told[0].contains("carriage return") && told[1].starts_with("test.alloy:3:10: "), "{told:?}");

@@ -8,7 +8,7 @@ use syntax::{Stability, ToValue as _};
 use crate::support::{Cue, LONG, World};
 
 #[tokio::test]
-async fn whoever_is_referred_to_is_built_and_started_first_else_the_source_decides() {
+async fn dependencies_start_first_then_source_order() {
     let world = World::running(
         r#"
         fake.node "scrape" {
@@ -46,7 +46,7 @@ async fn exports_library_and_module_path_are_in_scope() {
 }
 
 #[tokio::test]
-async fn a_component_gets_its_id_and_a_folder_of_its_own() {
+async fn component_gets_its_id_and_data_directory() {
     let world = World::running(r#"fake.node "a" { serve = true }"#).await;
     let (handler, _) = world.controller.http_handler("fake.node.a").unwrap();
     let reply = handler.call(http::Request::get("/").body(bytes::Bytes::new()).unwrap()).await;
@@ -56,7 +56,7 @@ async fn a_component_gets_its_id_and_a_folder_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_failed_first_load_leaves_nothing_and_can_be_followed_by_a_good_one() {
+async fn failed_first_load_can_be_followed_by_a_valid_one() {
     let world = World::new();
     let config =
         |error: &str| format!("fake.node \"a\" {{ }}\nfake.node \"b\" {{ build_error = \"{error}\" }}");
@@ -78,13 +78,13 @@ async fn a_panic_while_building_is_an_error_at_the_block() {
 }
 
 #[tokio::test]
-async fn reloading_without_a_configuration_is_refused() {
+async fn reload_without_a_configuration_is_rejected() {
     let error = World::new().controller.reload().await.unwrap_err();
     assert!(matches!(error, LoadError::NothingLoaded));
 }
 
 #[tokio::test]
-async fn the_log_is_set_at_every_change_and_reset_without_a_block() {
+async fn logging_is_applied_on_change_and_reset_without_block() {
     let world = World::running("").await;
     world.load("").await.unwrap();
     let levels = || world.logging.lock().iter().map(|config| config.level).collect::<Vec<_>>();
@@ -98,7 +98,7 @@ async fn the_log_is_set_at_every_change_and_reset_without_a_block() {
 }
 
 #[tokio::test]
-async fn the_log_is_set_before_anything_is_built_unless_it_refers_to_it() {
+async fn logging_is_applied_before_unreferenced_components() {
     let world = World::running(
         r#"
         fake.node "a" { }
@@ -113,7 +113,7 @@ async fn the_log_is_set_before_anything_is_built_unless_it_refers_to_it() {
 }
 
 #[tokio::test]
-async fn the_log_can_be_set_by_a_component() {
+async fn logging_can_reference_component_exports() {
     let world = World::running(
         r#"
         fake.node "level" { value = "warn" }
@@ -133,7 +133,7 @@ async fn the_log_can_be_set_by_a_component() {
 }
 
 #[tokio::test]
-async fn secrets_are_hidden_where_they_are_passed_on_and_put_together() {
+async fn forwarded_and_concatenated_secrets_are_redacted() {
     let world = World::with(|options| options.stability = Stability::Experimental);
     let config = r#"
         declare "reader" {
@@ -161,7 +161,7 @@ async fn secrets_are_hidden_where_they_are_passed_on_and_put_together() {
 }
 
 #[tokio::test]
-async fn secrets_are_shown_nowhere() {
+async fn secrets_are_never_exposed() {
     let world = World::running(r#"fake.node "a" { password = "hunter2" }"#).await;
     let shown = world.controller.component_json("fake.node.a").await.unwrap().to_string();
     assert!(shown.contains("(secret)") && !shown.contains("hunter2"), "{shown}");

@@ -11,11 +11,11 @@ async fn running() -> World {
 }
 
 #[tokio::test]
-async fn a_running_component_is_what_it_says_of_itself() {
+async fn running_component_reports_its_own_health() {
     let world = running().await;
     assert_eq!(world.health("fake.node.a").0, "healthy");
-    world.stage.cue("fake.node.a", Cue::Unhealthy("the receiver refuses"));
-    assert_eq!(world.health_becomes("fake.node.a", "unhealthy").await, "the receiver refuses");
+    world.stage.cue("fake.node.a", Cue::Unhealthy("the receiver rejects writes"));
+    assert_eq!(world.health_becomes("fake.node.a", "unhealthy").await, "the receiver rejects writes");
     assert_eq!(world.controller.unhealthy(), ["fake.node.a"]);
     world.stage.cue("fake.node.a", Cue::Healthy("writes again"));
     assert_eq!(world.health_becomes("fake.node.a", "healthy").await, "writes again");
@@ -23,13 +23,13 @@ async fn a_running_component_is_what_it_says_of_itself() {
 }
 
 #[tokio::test]
-async fn a_component_that_says_nothing_is_unknown() {
+async fn component_without_a_report_is_unknown() {
     let world = World::running("other.kind.deep \"a\" { }").await;
     assert_eq!(world.health("other.kind.deep.a"), ("unknown", "component created".to_owned()));
 }
 
 #[tokio::test]
-async fn returning_is_shown_as_exited_and_no_more_as_unhealthy() {
+async fn clean_return_is_exited_and_not_unhealthy() {
     let world = running().await;
     world.stage.cue("fake.node.a", Cue::Unhealthy("bad"));
     world.stage.cue("fake.node.a", Cue::Return(Ok(())));
@@ -38,14 +38,14 @@ async fn returning_is_shown_as_exited_and_no_more_as_unhealthy() {
 }
 
 #[tokio::test]
-async fn returning_an_error_is_shown_with_it() {
+async fn returned_error_appears_in_health() {
     let world = running().await;
     world.stage.cue("fake.node.a", Cue::Return(Err("address in use")));
     assert_eq!(world.health_becomes("fake.node.a", "unhealthy").await, "component failed: address in use");
 }
 
 #[tokio::test]
-async fn a_panic_ends_that_component_alone() {
+async fn panic_affects_only_that_component() {
     let world = World::running("fake.node \"a\" { }\n fake.node \"b\" { }").await;
     world.stage.see("run fake.node.b").await;
     world.stage.cue("fake.node.a", Cue::Panic("index out of bounds"));
@@ -57,7 +57,7 @@ async fn a_panic_ends_that_component_alone() {
 }
 
 #[tokio::test]
-async fn an_evaluation_error_is_worse_than_what_the_component_says() {
+async fn evaluation_error_overrides_reported_health() {
     let world = running().await;
     world
         .load("fake.node \"a\" { count = fake.node.words.out }\nfake.node \"words\" { value = \"many\" }")

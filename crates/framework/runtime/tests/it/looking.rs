@@ -22,7 +22,7 @@ async fn running() -> World {
 }
 
 #[tokio::test]
-async fn lists_have_alloys_shape_without_bodies() {
+async fn component_list_matches_alloy_format() {
     let world = running().await;
     let mut list: Vec<Json> =
         world.controller.components().iter().map(runtime::ComponentInfo::to_json).collect();
@@ -44,7 +44,7 @@ async fn lists_have_alloys_shape_without_bodies() {
 }
 
 #[tokio::test]
-async fn data_flows_against_references_to_receivers_and_along_others() {
+async fn data_flow_edges_follow_reference_types() {
     let world = running().await;
     let flows: BTreeMap<String, Vec<String>> = world
         .controller
@@ -61,7 +61,7 @@ async fn data_flows_against_references_to_receivers_and_along_others() {
 }
 
 #[tokio::test]
-async fn one_component_is_shown_with_its_bodies() {
+async fn component_detail_includes_arguments_and_exports() {
     let world = running().await;
     let shown = world.controller.component_json("fake.node.discovery").await.unwrap();
     let targets = json!({"type": "array", "value": [{"type": "string", "value": "t"}]});
@@ -69,12 +69,12 @@ async fn one_component_is_shown_with_its_bodies() {
     assert_eq!(shown["exports"][0], json!({"name": "out", "type": "attr", "value": targets}));
     assert_eq!(shown["exports"][1]["value"]["type"], "capsule");
     assert_eq!(shown["debugInfo"], json!([{"name": "value", "type": "attr", "value": targets}]));
-    assert!(world.controller.component_json("fake.node.nobody").await.is_none());
+    assert!(world.controller.component_json("fake.node.missing").await.is_none());
     assert!(world.controller.component_json("logging").await.is_none());
 }
 
 #[tokio::test]
-async fn a_component_that_exited_has_no_debug_info_and_is_shown_all_the_same() {
+async fn exited_component_is_listed_without_debug_info() {
     let world = running().await;
     world.stage.cue("fake.node.scrape", Cue::Return(Ok(())));
     world.health_becomes("fake.node.scrape", "exited").await;
@@ -123,7 +123,7 @@ fn has(world: &World, sample: &str) {
 }
 
 #[tokio::test]
-async fn metrics_of_all_components_are_one_family_and_go_with_their_component() {
+async fn component_metrics_are_merged_and_removed_on_unload() {
     let world = running().await;
     for label in ["discovery", "scrape", "write"] {
         has(&world, &format!("fake_built{{component_id=fake.node.{label},component_path=/}} 1"));
@@ -134,9 +134,9 @@ async fn metrics_of_all_components_are_one_family_and_go_with_their_component() 
 }
 
 #[tokio::test]
-async fn the_graph_is_counted() {
+async fn graph_metrics_count_components_and_edges() {
     let world = running().await;
-    world.stage.cue("fake.node.write", Cue::Unhealthy("refused"));
+    world.stage.cue("fake.node.write", Cue::Unhealthy("rejected"));
     world.health_becomes("fake.node.write", "unhealthy").await;
     has(
         &world,
@@ -159,7 +159,7 @@ async fn the_graph_is_counted() {
 }
 
 #[tokio::test]
-async fn loads_are_counted_and_the_running_configuration_is_named() {
+async fn load_metrics_include_failures_and_config_hash() {
     let world = running().await;
     let hash = world.controller.config_hash().unwrap();
     assert_eq!(hash.len(), 64);

@@ -1,6 +1,6 @@
 //! Integration tests for the runtime, with fake components.
 
-#![expect(clippy::unwrap_used, reason = "tests, and what serves them alone")]
+#![expect(clippy::unwrap_used, reason = "tests and test support code")]
 
 mod environment;
 mod evaluation;

@@ -34,7 +34,7 @@ fn experimental() -> World {
 }
 
 #[tokio::test]
-async fn values_go_into_a_custom_component_and_come_out_of_it() {
+async fn values_pass_through_custom_components() {
     let config = DOUBLE.to_owned()
         + r#"
         fake.node "in" { value = 1 }
@@ -51,11 +51,11 @@ async fn values_go_into_a_custom_component_and_come_out_of_it() {
     world.stage.cue("fake.node.in", Cue::Export(5.to_value()));
     world.stage.see("update fake.node.out 16 0").await;
     let updates = ["update double.a/fake.node.first 6 0", "update double.b/fake.node.first 16 0"];
-    assert_eq!(world.stage.script()[..2], updates, "nobody else hears of it");
+    assert_eq!(world.stage.script()[..2], updates, "no other component is updated");
 }
 
 #[tokio::test]
-async fn a_changed_argument_or_template_leaves_alone_what_does_not_use_it() {
+async fn changed_argument_or_template_affects_only_its_users() {
     let with = |template: &str, more: i64| {
         format!("{}\ndouble \"a\" {{\n in = 1\n more = {more}\n}}", DOUBLE.replace("\"other\" { }", template))
     };
@@ -91,7 +91,7 @@ async fn shutdown_goes_from_sources_to_sinks_through_modules() {
 }
 
 #[tokio::test]
-async fn receivers_are_known_through_arguments_and_exports() {
+async fn receivers_are_traced_through_arguments_and_exports() {
     let world = World::running(
         r#"
         declare "stage" {
@@ -112,7 +112,7 @@ async fn receivers_are_known_through_arguments_and_exports() {
 
 /// Modules must appear in the same form as in Alloy's API.
 #[tokio::test]
-async fn the_api_shows_modules_as_alloy_does() {
+async fn api_lists_modules_like_alloy() {
     let world = experimental();
     let config = r#"
         declare "outer" {
@@ -158,17 +158,17 @@ async fn the_api_shows_modules_as_alloy_does() {
 }
 
 #[tokio::test]
-async fn a_custom_component_is_as_well_as_what_is_inside() {
+async fn custom_component_health_includes_its_contents() {
     let world = World::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
     world.stage.see("run double.a/fake.node.other").await;
     world.health_becomes("double.a", "healthy").await;
-    world.stage.cue("double.a/fake.node.other", Cue::Unhealthy("out of breath"));
+    world.stage.cue("double.a/fake.node.other", Cue::Unhealthy("overloaded"));
     let message = world.health_becomes("double.a", "unhealthy").await;
-    assert_eq!(message, "double.a/fake.node.other: out of breath");
+    assert_eq!(message, "double.a/fake.node.other: overloaded");
 }
 
 #[tokio::test]
-async fn an_imported_file_is_followed_and_what_runs_survives_a_bad_one() {
+async fn imported_file_is_watched_and_bad_content_is_ignored() {
     let world = World::new();
     let path = world.storage.path().join("lib.alloy");
     fs::write(&path, DOUBLE).unwrap();
@@ -214,7 +214,7 @@ async fn an_imported_file_is_followed_and_what_runs_survives_a_bad_one() {
 }
 
 #[tokio::test]
-async fn what_an_import_lacks_is_told_by_name_and_stops_the_start() {
+async fn import_errors_name_the_cause_and_fail_the_start() {
     let world = World::new();
     let load = async |config: &str| world.load(config).await.unwrap_err().render(false);
     let missing = load("import.file \"lib\" { filename = \"/nowhere/lib.alloy\" }").await;
@@ -223,7 +223,7 @@ async fn what_an_import_lacks_is_told_by_name_and_stops_the_start() {
     let wrong = load(&(text.to_owned() + "lib.on \"x\" { }")).await;
     assert!(wrong.contains("\"lib\" has no custom component \"on\""), "{wrong}");
     let component = load("import.string \"lib\" { content = `fake.node \"a\" { }` }").await;
-    assert!(component.contains("may not stand in imported text"), "{component}");
+    assert!(component.contains("is not allowed in imported content"), "{component}");
 }
 
 #[tokio::test]
@@ -234,7 +234,7 @@ async fn definitions_may_come_from_a_component_and_change_with_it() {
         lib.double "a" { in = 1 }
         fake.node "reader" { value = lib.double.a.out }"#;
     let world = World::running(config).await;
-    assert_eq!(world.health("lib.double.a"), ("unknown", "waits for import.string.lib".to_owned()));
+    assert_eq!(world.health("lib.double.a"), ("unknown", "waiting for import.string.lib".to_owned()));
     world.stage.cue("fake.node.text", Cue::Export(DOUBLE.to_value()));
     world.stage.see("run fake.node.reader").await;
     world.stage.forget();
@@ -246,7 +246,7 @@ async fn definitions_may_come_from_a_component_and_change_with_it() {
 }
 
 #[tokio::test]
-async fn items_come_and_go_with_the_collection() {
+async fn foreach_items_follow_the_collection() {
     let world = experimental();
     let config = r#"
         fake.node "names" { value = ["a", "b"] }
@@ -265,7 +265,7 @@ async fn items_come_and_go_with_the_collection() {
 }
 
 #[tokio::test]
-async fn metrics_say_in_which_module_a_component_is() {
+async fn metrics_are_labeled_with_the_module_path() {
     let world = World::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
     let mut text = Vec::new();
     prometheus::Encoder::encode(&prometheus::TextEncoder::new(), &world.controller.gather(), &mut text)
@@ -304,7 +304,7 @@ async fn an_import_and_its_users_can_change_at_once() {
     let next = "import.fake \"lib\" { version = 2 }\nlib.one \"a\" { }\nlib.two \"b\" { }";
     world.load(next).await.unwrap();
     world.stage.see("fetch 2").await;
-    assert_eq!(world.health("lib.two.b").1, "waits for import.fake.lib");
+    assert_eq!(world.health("lib.two.b").1, "waiting for import.fake.lib");
     world.stage.cue("import.fake.lib", library(&(ONE.to_owned() + "\n" + &ONE.replace("one", "two"))));
     world.stage.see("run lib.two.b/fake.node.n").await;
     // A missing definition becomes an error once the import has delivered its content.
@@ -313,10 +313,10 @@ async fn an_import_and_its_users_can_change_at_once() {
 }
 
 #[tokio::test]
-async fn a_bad_text_of_a_server_stops_neither_reloads_nor_the_next_start() {
+async fn bad_remote_content_blocks_neither_reload_nor_restart() {
     let config = "import.fake \"lib\" { }\nlib.one \"a\" { }\n";
     let world = World::running(config).await;
-    world.stage.cue("import.fake.lib", library("declare `one` { nobody `n` { } }"));
+    world.stage.cue("import.fake.lib", library("declare `one` { missing `n` { } }"));
     world.health_becomes("import.fake.lib", "unhealthy").await;
     let error = world.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap_err();
     assert!(error.is_adopted() && error.to_string().contains("lib.alloy:1:"), "{error}");
@@ -347,7 +347,7 @@ async fn testing_until(is_so: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_bad_item_costs_only_itself() {
+async fn invalid_item_does_not_affect_others() {
     let world = experimental();
     let config = r#"
         fake.node "numbers" { value = [1, "many", 3] }

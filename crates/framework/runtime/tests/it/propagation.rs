@@ -9,7 +9,7 @@ fn number(value: i64) -> Cue {
 }
 
 #[tokio::test]
-async fn a_change_travels_down_a_chain() {
+async fn change_propagates_along_a_chain() {
     let world = World::running(
         r#"
         fake.node "a" { value = 0 }
@@ -26,7 +26,7 @@ async fn a_change_travels_down_a_chain() {
 }
 
 #[tokio::test]
-async fn equal_arguments_are_no_update() {
+async fn equal_arguments_cause_no_update() {
     let world = World::running(
         r#"
         fake.node "a" { value = 0 }
@@ -56,7 +56,7 @@ async fn the_last_of_many_changes_arrives() {
 }
 
 #[tokio::test]
-async fn the_sides_of_a_diamond_meet_again() {
+async fn diamond_dependencies_converge() {
     let world = World::running(
         r#"
         fake.node "top" { value = 1 }
@@ -71,7 +71,7 @@ async fn the_sides_of_a_diamond_meet_again() {
 }
 
 #[tokio::test]
-async fn an_error_keeps_the_last_good_arguments_until_it_is_mended() {
+async fn error_keeps_last_valid_arguments_until_fixed() {
     let world =
         World::running("fake.node \"a\" { value = 1 }\n fake.node \"b\" { count = fake.node.a.out }").await;
     world.stage.see("run fake.node.b").await;
@@ -91,7 +91,7 @@ async fn an_error_keeps_the_last_good_arguments_until_it_is_mended() {
 }
 
 #[tokio::test]
-async fn a_mended_error_with_the_old_arguments_is_healthy_without_update() {
+async fn fixed_error_with_old_arguments_needs_no_update() {
     let world =
         World::running("fake.node \"a\" { value = 1 }\n fake.node \"b\" { count = fake.node.a.out }").await;
     world.stage.see("run fake.node.b").await;
@@ -104,7 +104,7 @@ async fn a_mended_error_with_the_old_arguments_is_healthy_without_update() {
 }
 
 #[tokio::test]
-async fn what_could_not_be_built_is_tried_again_when_its_inputs_change() {
+async fn failed_build_is_retried_when_inputs_change() {
     let world = World::running("fake.node \"a\" { value = \"no\" }").await;
     let config = r#"
         fake.node "a" { value = "no" }
@@ -123,7 +123,7 @@ async fn what_could_not_be_built_is_tried_again_when_its_inputs_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_evaluation_delays_nobody_else() {
+async fn slow_evaluation_does_not_delay_others() {
     let world =
         World::running("fake.node \"switch\" { value = \"no\" }\n fake.node \"a\" { value = 0 }").await;
     let config = r#"
@@ -145,7 +145,7 @@ async fn a_slow_evaluation_delays_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn evaluations_of_one_component_do_not_overtake_each_other() {
+async fn evaluations_of_one_component_stay_in_order() {
     let config = r#"
         fake.node "switch" { value = "no" }
         fake.node "a" { value = 0 }
@@ -168,7 +168,7 @@ async fn evaluations_of_one_component_do_not_overtake_each_other() {
 }
 
 #[tokio::test]
-async fn exports_of_what_exited_can_still_be_read() {
+async fn exports_of_an_exited_component_remain_readable() {
     let world = World::running("fake.node \"a\" { value = 1 }").await;
     world.stage.see("run fake.node.a").await;
     world.stage.cue("fake.node.a", number(5));
@@ -179,7 +179,7 @@ async fn exports_of_what_exited_can_still_be_read() {
 }
 
 #[tokio::test]
-async fn what_exited_comes_back_when_its_arguments_change_and_only_then() {
+async fn exited_component_restarts_only_on_changed_arguments() {
     let world = World::running(
         r#"
         fake.node "a" { value = 0 }
@@ -209,7 +209,7 @@ async fn any_value_passes_through() {
 }
 
 #[tokio::test]
-async fn a_value_that_switches_on_what_the_process_does_not_allow_changes_nothing() {
+async fn export_enabling_a_gated_feature_causes_no_update() {
     let world = World::running(
         "fake.node \"a\" { value = false }\n fake.node \"b\" { experiment = fake.node.a.out }",
     )
@@ -222,7 +222,7 @@ async fn a_value_that_switches_on_what_the_process_does_not_allow_changes_nothin
 }
 
 #[tokio::test]
-async fn whoever_refers_to_exports_that_follow_waits_for_them() {
+async fn dependents_wait_for_deferred_exports() {
     const CONFIG: &str = r#"
         fake.node "secret" { late = true }
         fake.node "b" { value = fake.node.secret.out + 1 }
@@ -231,7 +231,7 @@ async fn whoever_refers_to_exports_that_follow_waits_for_them() {
     let world = World::running(CONFIG).await;
     world.stage.see("run fake.node.bystander").await;
     for waiting in ["fake.node.b", "fake.node.c"] {
-        assert_eq!(world.health(waiting), ("unknown", "waits for fake.node.secret".to_owned()));
+        assert_eq!(world.health(waiting), ("unknown", "waiting for fake.node.secret".to_owned()));
     }
     assert_eq!(world.controller.awaited().unwrap().0, "fake.node.secret");
     assert!(world.controller.unhealthy().is_empty());
@@ -239,8 +239,12 @@ async fn whoever_refers_to_exports_that_follow_waits_for_them() {
 
     world.stage.cue("fake.node.secret", Cue::Export("no number".to_value()));
     let message = world.health_becomes("fake.node.c", "unhealthy").await;
-    assert!(message.ends_with("it refers to fake.node.b, which could not be built"), "{message}");
-    assert_eq!(world.controller.awaited().unwrap().0, "fake.node.b", "what was never built is still to come");
+    assert!(message.ends_with("references fake.node.b, which could not be built"), "{message}");
+    assert_eq!(
+        world.controller.awaited().unwrap().0,
+        "fake.node.b",
+        "a component that was never built still blocks readiness"
+    );
 
     world.stage.cue("fake.node.secret", number(7));
     world.stage.see("run fake.node.c").await;

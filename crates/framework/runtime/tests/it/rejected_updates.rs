@@ -16,7 +16,7 @@ async fn a_rejected_update_fails_every_reload_until_it_is_corrected() {
         assert!(matches!(error, LoadError::Degraded(_)), "{error}");
         assert_eq!(
             error.to_string(),
-            "test.alloy:1:1: Failed to update component fake.node.a: the last good arguments stay: \
+            "test.alloy:1:1: Failed to update component fake.node.a: keeping the last valid arguments: \
              unusable: port in use"
         );
         assert_eq!(world.metric(SUCCESSFUL), 0.0);

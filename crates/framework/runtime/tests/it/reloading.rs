@@ -12,7 +12,7 @@ const CHAIN: &str = r#"
     fake.node "b" { value = fake.node.a.out }"#;
 
 #[tokio::test]
-async fn what_is_equal_is_left_alone_though_its_text_changed() {
+async fn equal_arguments_with_changed_text_cause_no_update() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     world
@@ -25,7 +25,7 @@ async fn what_is_equal_is_left_alone_though_its_text_changed() {
 }
 
 #[tokio::test]
-async fn what_changed_is_updated_in_place_and_its_dependants_follow() {
+async fn changed_component_and_dependents_update_in_place() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     world.reload(&CHAIN.replace('1', "2")).await.unwrap();
@@ -34,7 +34,7 @@ async fn what_changed_is_updated_in_place_and_its_dependants_follow() {
 }
 
 #[tokio::test]
-async fn what_is_new_is_built_and_started_beside_what_runs() {
+async fn new_component_starts_without_affecting_others() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     world.reload(&format!("{CHAIN}\n fake.node \"c\" {{ value = fake.node.b.out }}")).await.unwrap();
@@ -44,7 +44,7 @@ async fn what_is_new_is_built_and_started_beside_what_runs() {
 }
 
 #[tokio::test]
-async fn what_is_gone_is_stopped_as_removed_and_no_longer_seen() {
+async fn removed_component_is_stopped_and_unlisted() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     world.reload("fake.node \"a\" { value = 1 }").await.unwrap();
@@ -73,7 +73,7 @@ async fn a_structural_error_keeps_the_old_graph_with_its_blocks() {
 }
 
 #[tokio::test]
-async fn a_wrong_value_keeps_the_old_graph_too() {
+async fn invalid_value_keeps_the_old_graph() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     let hash = world.controller.config_hash();
@@ -88,7 +88,7 @@ async fn a_wrong_value_keeps_the_old_graph_too() {
 }
 
 #[tokio::test]
-async fn an_evaluation_error_keeps_that_components_arguments_and_changes_the_rest() {
+async fn evaluation_error_affects_only_that_component() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     let broken = "fake.node \"a\" { value = 2 }\n fake.node \"b\" { inputs = [fake.node.a.out.missing] }\n fake.node \"c\" { }";
@@ -111,7 +111,7 @@ async fn an_evaluation_error_keeps_that_components_arguments_and_changes_the_res
 }
 
 #[tokio::test]
-async fn a_component_that_was_never_built_holds_back_its_new_dependants_only() {
+async fn unbuilt_component_blocks_only_its_dependents() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     let config = |error: &str| {
@@ -134,7 +134,7 @@ async fn a_component_that_was_never_built_holds_back_its_new_dependants_only() {
     }
     assert_eq!(
         world.health("fake.node.c").1,
-        "component evaluation failed: it refers to fake.node.new, which could not be built"
+        "component evaluation failed: references fake.node.new, which could not be built"
     );
 
     world.reload(&config("")).await.unwrap();
@@ -144,7 +144,7 @@ async fn a_component_that_was_never_built_holds_back_its_new_dependants_only() {
 }
 
 #[tokio::test]
-async fn what_exited_is_built_anew_by_a_reload() {
+async fn reload_rebuilds_an_exited_component() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.a").await;
     world.stage.cue("fake.node.a", Cue::Return(Ok(())));
@@ -156,7 +156,7 @@ async fn what_exited_is_built_anew_by_a_reload() {
 }
 
 #[tokio::test]
-async fn what_a_predecessor_left_behind_can_not_speak_for_its_successor() {
+async fn exports_from_a_replaced_instance_are_ignored() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.a").await;
     world.stage.hold("fake.node.a");
@@ -165,13 +165,13 @@ async fn what_a_predecessor_left_behind_can_not_speak_for_its_successor() {
     world.reload(CHAIN).await.unwrap();
     world.stage.see("run fake.node.a").await;
     world.stage.release("fake.node.a");
-    world.stage.see("haunted fake.node.a").await;
+    world.stage.see("late-export fake.node.a").await;
     let exports = world.controller.component("fake.node.a").await.unwrap().exports;
     assert_eq!(exports[0].to_string(), "out = 1\n");
 }
 
 #[tokio::test]
-async fn what_was_removed_and_comes_back_begins_anew() {
+async fn readded_component_starts_with_fresh_state() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.b").await;
     world.stage.cue("fake.node.a", Cue::Export(5_i64.to_value()));
@@ -198,7 +198,7 @@ async fn two_components_of_one_id_never_run_at_once() {
 }
 
 #[tokio::test]
-async fn reloading_takes_what_was_loaded_last_even_if_that_failed() {
+async fn reload_uses_the_last_source_even_if_it_failed() {
     let world = World::running(CHAIN).await;
     world.load("fake.node \"other\" { }").await.unwrap();
     world.controller.reload().await.unwrap();
@@ -208,7 +208,7 @@ async fn reloading_takes_what_was_loaded_last_even_if_that_failed() {
 }
 
 #[tokio::test]
-async fn every_load_is_told_of() {
+async fn every_load_updates_the_status() {
     let world = World::new();
     let mut loads = world.controller.loads();
     assert_eq!(loads.borrow_and_update().attempts, 0);
@@ -225,7 +225,7 @@ async fn every_load_is_told_of() {
 }
 
 #[tokio::test]
-async fn a_file_that_vanished_is_told_of_and_the_old_graph_stays() {
+async fn deleted_file_is_reported_and_the_old_graph_stays() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("c.alloy");
     std::fs::write(&path, CHAIN).unwrap();
@@ -242,7 +242,7 @@ async fn a_file_that_vanished_is_told_of_and_the_old_graph_stays() {
 }
 
 #[tokio::test]
-async fn a_port_goes_from_a_component_that_is_renamed_to_its_successor() {
+async fn renamed_component_takes_over_its_port() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = free.local_addr().unwrap().port();
     drop(free);

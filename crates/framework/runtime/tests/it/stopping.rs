@@ -65,7 +65,7 @@ async fn shutdown_stops_each_component_after_those_that_send_to_it() {
 }
 
 #[tokio::test]
-async fn one_that_takes_long_delays_only_those_below_it() {
+async fn slow_component_delays_only_downstream_components() {
     let world = running().await;
     world.stage.hold("fake.node.relabel");
     let controller = world.controller.clone();
@@ -79,7 +79,7 @@ async fn one_that_takes_long_delays_only_those_below_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn those_below_a_stuck_one_get_their_last_call_before_the_deadline() {
+async fn components_behind_a_stuck_one_stop_before_the_deadline() {
     let world = running().await;
     world.stage.hold("fake.node.relabel");
     let begin = tokio::time::Instant::now();
@@ -94,7 +94,7 @@ async fn those_below_a_stuck_one_get_their_last_call_before_the_deadline() {
 }
 
 #[tokio::test]
-async fn what_exited_by_itself_is_not_waited_for() {
+async fn shutdown_does_not_wait_for_exited_components() {
     let world = running().await;
     world.stage.cue("fake.node.relabel", Cue::Return(Err("broke")));
     world.health_becomes("fake.node.relabel", "unhealthy").await;
@@ -104,7 +104,7 @@ async fn what_exited_by_itself_is_not_waited_for() {
 }
 
 #[tokio::test]
-async fn after_a_shutdown_nothing_can_be_loaded_and_a_second_one_returns_at_once() {
+async fn load_fails_after_shutdown_and_shutdown_is_idempotent() {
     let world = running().await;
     world.controller.shutdown(LONG).await;
     assert!(matches!(world.load("").await, Err(LoadError::Stopped)));
@@ -148,7 +148,7 @@ async fn a_removed_source_ends_before_a_new_component_starts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_source_that_holds_nothing_any_more_holds_up_nobody() {
+async fn released_resources_unblock_new_components() {
     let world = World::running("fake.node \"old\" { lets_go = true }").await;
     world.stage.see("run fake.node.old").await;
     world.stage.hold("fake.node.old");
@@ -162,7 +162,7 @@ async fn a_removed_source_that_holds_nothing_any_more_holds_up_nobody() {
 }
 
 #[tokio::test]
-async fn a_removed_sink_is_stopped_only_when_nobody_sends_to_it_any_more() {
+async fn removed_sink_stops_after_its_senders_are_updated() {
     let config = |sink: &str| {
         format!(
             "fake.node \"{sink}\" {{ }}\n fake.node \"scrape\" {{ forward_to = [fake.node.{sink}.receiver] }}"
@@ -184,7 +184,7 @@ async fn a_removed_sink_is_stopped_only_when_nobody_sends_to_it_any_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_sink_takes_data_until_its_senders_send_elsewhere() {
+async fn removed_sink_accepts_data_until_senders_switch() {
     let config = |sink: &str| {
         format!(
             "fake.node \"{sink}\" {{ }}\n fake.node \"scrape\" {{ forward_to = [fake.node.{sink}.receiver] }}"
@@ -208,7 +208,7 @@ async fn a_removed_sink_takes_data_until_its_senders_send_elsewhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_component_that_does_not_finish_is_aborted_at_its_deadline() {
+async fn stuck_removed_component_is_aborted_at_its_deadline() {
     let world = World::with(|options| options.removal_deadline = Duration::from_secs(60));
     world.load("fake.node \"a\" { }").await.unwrap();
     world.stage.see("run fake.node.a").await;
@@ -223,11 +223,11 @@ async fn a_removed_component_that_does_not_finish_is_aborted_at_its_deadline() {
     tokio::time::sleep(Duration::from_secs(61)).await;
     world.stage.release("fake.node.a");
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(world.stage.only(&["end"]).is_empty(), "it went on after its deadline");
+    assert!(world.stage.only(&["end"]).is_empty(), "the component kept running after its deadline");
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_aborts_what_a_reload_removed_and_what_still_hangs() {
+async fn shutdown_aborts_stuck_removed_components() {
     let world = World::running("fake.node \"a\" { }").await;
     world.stage.see("run fake.node.a").await;
     world.stage.hold("fake.node.a");

@@ -83,7 +83,7 @@ golden!(
 );
 
 #[tokio::test]
-async fn what_only_building_finds_is_told_by_the_load_and_nothing_runs() {
+async fn build_errors_fail_the_load_and_nothing_runs() {
     let world = World::new();
     let config = r#"
         fake.node "good" { }
@@ -102,13 +102,13 @@ async fn what_only_building_finds_is_told_by_the_load_and_nothing_runs() {
 }
 
 #[test]
-fn checking_builds_nothing() {
-    let found = checked(&Source::text("test.alloy", r#"fake.node "a" { build_panic = "never asked" }"#));
+fn validation_builds_nothing() {
+    let found = checked(&Source::text("test.alloy", r#"fake.node "a" { build_panic = "never built" }"#));
     assert!(found.is_empty(), "{found}");
 }
 
 #[test]
-fn checking_warns_of_what_should_be_changed_and_knows_the_version() {
+fn validation_reports_deprecations_and_knows_the_version() {
     let config = "fake.node \"a\" {\n\tvalue = to_upper(\"x\")\n\tcount = constants.version\n}";
     let found = shown(&checked(&Source::text("test.alloy", config)));
     assert!(found.starts_with("warning test.alloy:2:10: "), "{found}");
@@ -116,7 +116,7 @@ fn checking_warns_of_what_should_be_changed_and_knows_the_version() {
 }
 
 #[tokio::test]
-async fn a_lower_stability_opens_the_gate() {
+async fn lower_stability_level_allows_experimental_components() {
     let world = World::with(|options| options.stability = Stability::Experimental);
     world.load(r#"fake.experimental "a" { }"#).await.unwrap();
 }
@@ -139,7 +139,7 @@ async fn a_component_that_shadows_the_library_loads_with_a_warning() {
 }
 
 #[tokio::test]
-async fn deprecated_names_are_warned_of() {
+async fn deprecated_names_produce_a_warning() {
     let world = World::new();
     let report = world.load(r#"fake.node "a" { value = to_upper("x") }"#).await.unwrap();
     let messages: Vec<&str> =
@@ -149,7 +149,7 @@ async fn deprecated_names_are_warned_of() {
 }
 
 #[tokio::test]
-async fn live_debugging_is_what_the_block_says() {
+async fn live_debugging_follows_the_config_block() {
     let world = World::new();
     for (block, said) in
         [("", None), ("livedebugging { enabled = true }", Some(true)), ("livedebugging { }", Some(false))]
@@ -178,7 +178,7 @@ async fn the_files_of_a_directory_are_one_unit() {
 }
 
 #[tokio::test]
-async fn rendering_shows_the_text() {
+async fn rendered_error_includes_the_location() {
     let world = World::new();
     let error = world.load("fake.nod \"a\" { }\n").await.unwrap_err();
     assert!(
@@ -190,7 +190,7 @@ async fn rendering_shows_the_text() {
 }
 
 #[test]
-fn modules_that_multiply_end_in_one_error() {
+fn exponential_module_expansion_yields_one_error() {
     let level = |at: usize| {
         let uses: String = (0..10).map(|label| format!("d{} \"a{label}\" {{ }}\n", at - 1)).collect();
         format!("declare \"d{at}\" {{\n{uses}}}\n")
@@ -201,7 +201,7 @@ fn modules_that_multiply_end_in_one_error() {
 }
 
 #[test]
-fn imports_in_a_circle_or_of_a_pipe_are_refused() {
+fn import_cycles_and_pipes_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let import =
         |name: &str| format!("import.file \"{name}\" {{ filename = {:?} }}", folder.path().join(name));
@@ -209,7 +209,7 @@ fn imports_in_a_circle_or_of_a_pipe_are_refused() {
     fs::write(folder.path().join("b"), import("a")).unwrap();
     assert!(std::process::Command::new("mkfifo").arg(folder.path().join("pipe")).status().unwrap().success());
     for (name, wanted) in [
-        ("a", "import.file.a imports a text that it stands in itself (in import.file.a/import.file.b,"),
+        ("a", "import.file.a creates an import cycle (in import.file.a/import.file.b,"),
         ("pipe", "neither a file nor a directory"),
     ] {
         let found = shown(&checked(&Source::text("test.alloy", import(name))));

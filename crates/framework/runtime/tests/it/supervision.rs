@@ -66,7 +66,7 @@ async fn an_error_of_the_run_loop_restarts_the_component() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_in_a_spawned_task_stops_the_component_gracefully_and_restarts_it() {
+async fn panic_in_spawned_task_restarts_the_component() {
     let (world, receiver) = running(CONFIG).await;
     world.stage.cue(A, Cue::PanicInTask("ouch"));
     assert_fails_and_recovers(&world, &receiver, "panicked: ouch").await;
@@ -74,7 +74,7 @@ async fn a_panic_in_a_spawned_task_stops_the_component_gracefully_and_restarts_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_in_an_update_fails_the_reload_and_restarts_the_component() {
+async fn panic_in_update_fails_the_reload_and_restarts() {
     let (world, receiver) = running(CONFIG).await;
     world.stage.inject("update fake.node.a");
     let error = world.load(&CONFIG.replace("serve = true", "count = 1")).await.unwrap_err();
@@ -83,7 +83,7 @@ async fn a_panic_in_an_update_fails_the_reload_and_restarts_the_component() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_in_a_callers_task_fails_the_receiver_and_is_reported_to_the_caller() {
+async fn panic_in_consume_fails_the_receiver_and_the_send() {
     let (world, receiver) = running(CONFIG).await;
     world.stage.inject("consume fake.node.a");
     let setup = Setup::detached("caller", world.storage.path(), Services::default());
@@ -141,7 +141,11 @@ async fn the_receiver_stays_closed_while_restarts_fail() {
     sleep(Duration::from_secs(5)).await;
     let message = "component could not be restarted: panicked: fault in build";
     assert_eq!(world.health(A), ("unhealthy", message.to_owned()));
-    assert_ne!(receiver.room(()), Room::Free, "although the failed build has filled it");
+    assert_ne!(
+        receiver.room(()),
+        Room::Free,
+        "the receiver stays closed even though the failed build filled it"
+    );
     world.stage.clear_faults();
     world.stage.see("run fake.node.a").await;
     assert_eq!((receiver.room(()), world.health(A).0), (Room::Free, "healthy"));
@@ -169,7 +173,7 @@ async fn a_restart_falls_back_to_the_last_accepted_arguments() {
     world.stage.see("run fake.node.a").await;
     assert_eq!(receiver.room(()), Room::Free);
     assert_eq!(world.controller.component(A).await.unwrap().exports[0].to_string(), "out = 2\n");
-    let message = "the last good arguments stay: building component: port in use";
+    let message = "keeping the last valid arguments: building component: port in use";
     assert_eq!(world.health(A), ("unhealthy", message.to_owned()));
     world.load(&rejected).await.unwrap_err();
     world.load(CONFIG).await.unwrap();

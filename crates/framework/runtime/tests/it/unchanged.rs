@@ -94,7 +94,7 @@ async fn each_item_has_modules_and_references_of_its_own() {
 }
 
 #[tokio::test]
-async fn an_unchanged_block_is_checked_with_a_changed_value_and_shown_where_it_is_now() {
+async fn unchanged_block_is_rechecked_and_relocated() {
     let world = experimental();
     let declare = "declare \"m\" {\nargument \"in\" { }\nfake.node \"n\" { count = argument.in.value }\n}\n";
     let config = |values: &[&str]| declare.to_owned() + &items(values, "m \"a\" { in = item.value }");
@@ -108,7 +108,7 @@ async fn an_unchanged_block_is_checked_with_a_changed_value_and_shown_where_it_i
 }
 
 #[tokio::test]
-async fn every_load_warns_of_the_same() {
+async fn every_load_repeats_its_warnings() {
     let world = experimental();
     let config = items(&["concat([1])"], "fake.node \"a\" { value = sys.env(\"COLLECTOR_TEST_UNSET\") }")
         + "fake.node \"b\" { value = to_lower(\"B\") }";

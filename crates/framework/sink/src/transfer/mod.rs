@@ -155,7 +155,7 @@ impl<'a, T: Peers> Sender<'a, T> {
                 log.save()
             };
             if let Some(Ok(Err(error))) = lend(&mut log, acknowledge).await {
-                tracing::warn!(%error, "cannot record a queue transfer; a restart sends the data again");
+                tracing::warn!(%error, "failed to record a queue transfer; a restart will resend the data");
             }
         }
         transferred

@@ -149,7 +149,7 @@ async fn full_nodes_are_skipped_and_the_rest_stays_on_disk() {
 }
 
 #[test]
-fn a_frame_round_trips_and_a_truncated_one_is_rejected() {
+fn frame_round_trips_and_truncated_frame_is_rejected() {
     let rows = vec![Row(1), Row(2)];
     let encoded = frame::encode(7, rows.iter());
     assert_eq!(frame::decode::<Row>(&encoded).unwrap(), (7, rows));

@@ -35,17 +35,17 @@ fn check(name: &str) -> Vec<String> {
 
 /// The checks run sequentially, because the captured log is attributed to the component under test.
 #[test]
-fn each_fault_is_found_and_no_other() {
+fn each_fault_is_detected_without_false_positives() {
     assert_eq!(check("nothing"), [""; 0]);
     for (name, part) in [
-        ("queues", "`queues` forgets some"),
+        ("queues", "`queues` omits some"),
         ("secret", "the secret password is readable in the API"),
         ("logged", "the secret password is readable in the log"),
-        ("arguments", "arguments that can't work"),
-        ("unreported", "don't fail the reload"),
+        ("arguments", "unusable arguments"),
+        ("unreported", "do not fail the reload"),
         ("hidden", "live debugging does not show"),
-        ("task", "tasks are left after the end"),
-        ("metric", "after its removal metrics are left"),
+        ("task", "tasks are still running after shutdown"),
+        ("metric", "after removal, metrics remain registered"),
     ] {
         let found = check(name);
         assert!(found.iter().all(|found| found.contains(part)) && !found.is_empty(), "{name}: {found:#?}");

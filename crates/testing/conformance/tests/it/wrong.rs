@@ -97,7 +97,7 @@ impl<const FAULT: u8> Component for Wrong<FAULT> {
             LOGGED => tracing::info!("logged in with {}", arguments.password.expose()),
             TASK => drop(tokio::spawn(std::future::pending::<()>())),
             METRIC => {
-                let counter = IntCounter::new("wrong_total", "For all components at once.").unwrap();
+                let counter = IntCounter::new("wrong_total", "A counter in the global registry.").unwrap();
                 prometheus::register(Box::new(counter)).unwrap_or_default(); // fails on a rebuild
             }
             _ => {}
@@ -111,8 +111,8 @@ impl<const FAULT: u8> Component for Wrong<FAULT> {
             match context.next().await {
                 Event::Update(arguments) if arguments.level > 10 => match FAULT {
                     ARGUMENTS => return Err(RunError::new("the level is too high")),
-                    UNREPORTED => context.health().unhealthy("the level is 10 at most"),
-                    _ => context.health().refused("the level is 10 at most"),
+                    UNREPORTED => context.health().unhealthy("level must be at most 10"),
+                    _ => context.health().refused("level must be at most 10"),
                 },
                 Event::Update(_) => context.health().healthy("fine"),
                 Event::Debug(_) => {}

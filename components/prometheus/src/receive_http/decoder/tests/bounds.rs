@@ -15,7 +15,7 @@ fn plain(request: &[u8], version: Version) -> Result<Taken, Rejected> {
 }
 
 #[test]
-fn a_block_that_declares_too_much_is_refused_by_its_declaration() {
+fn oversized_snappy_block_is_rejected_by_declared_size() {
     let mut body = Vec::new();
     let mut len = MAX_REQUEST as u64 + 1;
     while len >= 0x80 {
@@ -24,25 +24,25 @@ fn a_block_that_declares_too_much_is_refused_by_its_declaration() {
     }
     body.push(len as u8);
     assert!(rejected(&body, Version::V1).contains("exceeds the 33554432 bytes limit"));
-    assert!(rejected(&[0xff; 10], Version::V1).contains("no snappy block"));
-    assert!(rejected(&[], Version::V1).contains("no snappy block"));
-    assert!(rejected(b"garbage that is no snappy at all", Version::V2).contains("no snappy block"));
+    assert!(rejected(&[0xff; 10], Version::V1).contains("invalid snappy block"));
+    assert!(rejected(&[], Version::V1).contains("invalid snappy block"));
+    assert!(rejected(b"garbage that is no snappy at all", Version::V2).contains("invalid snappy block"));
 }
 
 #[test]
-fn a_bomb_of_zeros_costs_its_limit_and_no_more() {
+fn snappy_bomb_buffer_is_not_retained() {
     let bomb = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_REQUEST]).unwrap();
     assert!(bomb.len() < MAX_REQUEST / 16);
     let intake = intake();
     assert!(intake.take(&bomb, Packing::Snappy, Version::V1, NOW, &mut Refusals::default()).is_err());
     assert!(
         intake.idle.lock().iter().all(|memory| memory.unpacked.capacity() <= MAX_KEPT_BYTES),
-        "given back"
+        "the oversized buffer is freed"
     );
 }
 
 #[test]
-fn zstd_is_bounded_too() {
+fn zstd_output_is_bounded() {
     let mut refusals = Refusals::default();
     let bomb = zstd::bulk::compress(&vec![0; MAX_REQUEST + 1], 1).unwrap();
     assert!(bomb.len() < 10_000);
@@ -77,7 +77,7 @@ fn message(tag: u8, content: Vec<u8>) -> Vec<u8> {
 }
 
 #[test]
-fn samples_of_two_bytes_are_bounded_in_number() {
+fn sample_count_is_bounded() {
     let name = TimeSeries { labels: vec![label("__name__", "m")], ..TimeSeries::default() }.encode_to_vec();
     let samples = |count| message(0x0a, [name.clone(), repeated(0x12, &[], count)].concat());
     assert_eq!(plain(&samples(10_000), Version::V1).unwrap().samples, 10_000);
@@ -85,7 +85,7 @@ fn samples_of_two_bytes_are_bounded_in_number() {
 }
 
 #[test]
-fn many_samples_times_many_labels_are_bounded() {
+fn total_label_count_is_bounded() {
     let names: Vec<String> = (0..20_000).map(|n| format!("n{n}")).collect();
     let labels: Vec<(&str, &str)> =
         names.iter().map(|name| (name.as_str(), "v")).chain([("__name__", "m")]).collect();
@@ -96,7 +96,7 @@ fn many_samples_times_many_labels_are_bounded() {
 }
 
 #[test]
-fn a_series_with_very_many_samples_shares_its_chunks() {
+fn series_with_many_samples_reuses_chunks() {
     let intake = intake();
     let long = series(&[("__name__", "m")], &vec![(1.0, NOW); 50_000]);
     assert_eq!(take_by(&intake, &request(vec![long]), Version::V1).0.unwrap().samples, 50_000);
@@ -104,7 +104,7 @@ fn a_series_with_very_many_samples_shares_its_chunks() {
 }
 
 #[test]
-fn a_series_without_a_name_is_read_once_however_many_samples_it_has() {
+fn unnamed_series_is_decoded_only_once() {
     // Reading it once for each chunk would take minutes.
     let one = message(0x0a, repeated(0x12, &[], 1 << 20));
     let mut refusals = Refusals::default();
@@ -135,7 +135,7 @@ fn symbols_and_empty_series_are_bounded() {
 }
 
 #[test]
-fn a_series_of_too_many_labels_is_left_out() {
+fn series_with_too_many_labels_is_rejected() {
     let labels = repeated(0x0a, &[], 1 << 18);
     let one = message(0x0a, [labels, vec![0x12, 0]].concat());
     let mut refusals = Refusals::default();
@@ -145,7 +145,7 @@ fn a_series_of_too_many_labels_is_left_out() {
 }
 
 #[test]
-fn every_cut_of_a_request_is_an_error_or_a_whole_prefix() {
+fn truncated_request_fails_unless_at_series_boundary() {
     let mut with_all = series(&[("__name__", "m"), ("job", "j")], &[(1.0, NOW)]);
     with_all.histograms = vec![Histogram { timestamp: NOW, ..Histogram::default() }];
     with_all.exemplars =
@@ -161,7 +161,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn garbage_is_never_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), second in any::<bool>()) {
+    fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), second in any::<bool>()) {
         let version = if second { Version::V2 } else { Version::V1 };
         let _ = plain(&bytes, version);
         for packing in [Packing::Snappy, Packing::Zstd] {
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn flipped_bytes_are_never_a_panic(at in any::<prop::sample::Index>(), to in any::<u8>(), second in any::<bool>()) {
+    fn corrupted_requests_do_not_panic(at in any::<prop::sample::Index>(), to in any::<u8>(), second in any::<bool>()) {
         let mut bytes = if second {
             let mut symbols = Symbols::default();
             let sample = Sample2 { value: 1.0, timestamp: NOW, start_timestamp: 5 };
@@ -190,7 +190,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_is_read(values in proptest::collection::vec((0_u8..5, 0_u8..5, -1e9..1e9_f64, 0_i64..1000), 0..200)) {
+    fn requests_round_trip(values in proptest::collection::vec((0_u8..5, 0_u8..5, -1e9..1e9_f64, 0_i64..1000), 0..200)) {
         let all = values.iter().map(|(instance, name, value, time)| {
             let (instance, name) = (format!("i{instance}"), format!("m{name}"));
             series(&[("__name__", &name), ("instance", &instance)], &[(*value, NOW + time)])
@@ -204,7 +204,7 @@ proptest! {
         written.sort();
         prop_assert_eq!(&expected, &written);
         for _ in 0..2 {
-            prop_assert_eq!(&sorted_lines(&take_by(&intake, &message, Version::V1).0.unwrap().batches), &written, "known or not");
+            prop_assert_eq!(&sorted_lines(&take_by(&intake, &message, Version::V1).0.unwrap().batches), &written, "cached chunks give the same result");
         }
     }
 }

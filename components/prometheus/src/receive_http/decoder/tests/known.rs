@@ -20,7 +20,7 @@ fn chunk_ids(taken: &Taken) -> Vec<u64> {
 }
 
 #[test]
-fn the_same_series_are_the_same_chunks_and_layout_from_the_third_push_on() {
+fn repeated_series_share_chunks_from_third_push() {
     let intake = intake();
     let pushes: Vec<Taken> =
         (0..4).map(|n| take_by(&intake, &push(0, 2000, f64::from(n)), Version::V1).0.unwrap()).collect();
@@ -33,7 +33,7 @@ fn the_same_series_are_the_same_chunks_and_layout_from_the_third_push_on() {
 }
 
 #[test]
-fn a_request_that_begins_elsewhere_finds_the_chunks_in_its_middle() {
+fn shifted_request_finds_cached_chunks() {
     let intake = intake();
     for _ in 0..2 {
         take_by(&intake, &push(0, 20_000, 1.0), Version::V1).0.unwrap();
@@ -55,7 +55,7 @@ fn a_request_that_begins_elsewhere_finds_the_chunks_in_its_middle() {
 }
 
 #[test]
-fn a_series_that_is_left_out_leaves_the_others_their_values() {
+fn rejected_series_does_not_shift_other_values() {
     let intake = intake();
     for value in 0..4 {
         let mut request = push(0, 300, f64::from(value));
@@ -73,7 +73,7 @@ fn a_series_that_is_left_out_leaves_the_others_their_values() {
 }
 
 #[test]
-fn labels_that_differ_in_one_byte_are_other_series() {
+fn labels_differing_in_one_byte_are_distinct() {
     let intake = intake();
     for _ in 0..3 {
         take_by(&intake, &push(0, 100, 1.0), Version::V1).0.unwrap();
@@ -86,7 +86,7 @@ fn labels_that_differ_in_one_byte_are_other_series() {
 }
 
 #[test]
-fn what_came_long_ago_is_forgotten() {
+fn idle_series_are_evicted() {
     let intake = intake();
     for _ in 0..3 {
         take_by(&intake, &push(0, 1000, 1.0), Version::V1).0.unwrap();
@@ -97,7 +97,7 @@ fn what_came_long_ago_is_forgotten() {
 }
 
 #[test]
-fn symbols_of_another_order_are_the_same_series() {
+fn symbol_order_does_not_change_series_identity() {
     let intake = intake();
     let push = |decoys: usize| {
         let mut symbols = Symbols::default();
@@ -119,11 +119,11 @@ fn symbols_of_another_order_are_the_same_series() {
     let ids: Vec<_> =
         (0..4).map(|decoys| chunk_ids(&take_by(&intake, &push(decoys), Version::V2).0.unwrap())).collect();
     assert_eq!(ids[2], ids[3]);
-    assert_ne!(ids[0], ids[2], "kept from the second sight on");
+    assert_ne!(ids[0], ids[2], "chunks are cached on their second occurrence");
 }
 
 #[test]
-fn a_series_with_several_samples_comes_back_as_it_was() {
+fn cached_series_with_multiple_samples_keeps_order() {
     let intake = intake();
     for round in 0..4 {
         let samples: Vec<(f64, i64)> =

@@ -13,7 +13,7 @@ fn taken(timeseries: Vec<TimeSeries>) -> Taken {
 }
 
 #[test]
-fn samples_become_batches_with_sorted_labels_and_their_own_times() {
+fn samples_get_sorted_labels_and_keep_timestamps() {
     let taken = taken(vec![
         series(&[("job", "j"), ("__name__", "up"), ("empty", "")], &[(1.0, NOW)]),
         series(&[("__name__", "x"), ("job", "j")], &[(-0.5, NOW - 7), (f64::INFINITY, NOW)]),
@@ -30,7 +30,7 @@ fn samples_become_batches_with_sorted_labels_and_their_own_times() {
 }
 
 #[test]
-fn a_target_is_one_batch_with_one_time() {
+fn one_target_yields_one_batch_with_one_timestamp() {
     let target = |name: &str| series(&[("__name__", name), ("instance", "i"), ("job", "j")], &[(1.0, NOW)]);
     let taken = taken(vec![target("a"), target("b"), target("c")]);
     assert_eq!(taken.batches.len(), 1);
@@ -38,14 +38,14 @@ fn a_target_is_one_batch_with_one_time() {
 }
 
 #[test]
-fn a_series_keeps_its_source_and_the_order_of_its_samples() {
+fn series_keeps_source_and_sample_order() {
     let one = |instance: &str, value: f64| {
         series(&[("__name__", "m"), ("instance", instance)], &[(value, NOW + value as i64)])
     };
     let names: Vec<String> = (0..200).map(|n| format!("i{n}")).collect();
     let rounds = (0..3).flat_map(|round| names.iter().map(move |name| one(name, f64::from(round))));
     let taken = taken(rounds.collect());
-    assert!(taken.batches.len() > 10, "targets spread over the ways");
+    assert!(taken.batches.len() > 10, "targets are spread over the sources");
     for name in &names {
         let holds = |batch: &&Batch| batch.layout.iter().any(|series| series.get("instance") == Some(name));
         let [batch] = taken.batches.iter().filter(holds).collect::<Vec<_>>()[..] else {
@@ -58,7 +58,7 @@ fn a_series_keeps_its_source_and_the_order_of_its_samples() {
 }
 
 #[test]
-fn staleness_markers_keep_their_bits_and_other_nan_theirs() {
+fn nan_bit_patterns_are_preserved() {
     let other = f64::from_bits(0x7ff8_0000_0000_0001);
     let taken = taken(vec![series(&[("__name__", "m")], &[(STALE_NAN, NOW), (other, NOW + 1)])]);
     let bits: Vec<u64> = taken.batches[0].values.iter().map(|value| value.to_bits()).collect();
@@ -66,7 +66,7 @@ fn staleness_markers_keep_their_bits_and_other_nan_theirs() {
 }
 
 #[test]
-fn series_with_impossible_labels_are_left_out_and_the_rest_is_taken() {
+fn series_with_invalid_labels_are_rejected_individually() {
     let bad =
         [&[("a", "1")][..], &[("__name__", "m"), ("a", "1"), ("a", "2")], &[("__name__", "m"), ("", "1")]];
     let mut all: Vec<TimeSeries> =
@@ -78,7 +78,7 @@ fn series_with_impossible_labels_are_left_out_and_the_rest_is_taken() {
 }
 
 #[test]
-fn labels_that_are_not_utf8_are_left_out() {
+fn non_utf8_labels_are_rejected() {
     let mut bytes = request(vec![series(&[("__name__", "m"), ("a", "ZZ")], &[(1.0, NOW)])]).encode_to_vec();
     let at = bytes.windows(2).position(|two| two == b"ZZ").unwrap();
     bytes[at] = 0xff;
@@ -89,7 +89,7 @@ fn labels_that_are_not_utf8_are_left_out() {
 }
 
 #[test]
-fn labels_in_any_place_of_the_message_are_found() {
+fn non_contiguous_labels_are_collected() {
     // Label, sample, label: written as two fields 1 with a field 2 between them.
     let head = TimeSeries { labels: vec![label("__name__", "m")], ..TimeSeries::default() };
     let middle = series(&[], &[(5.0, NOW)]);
@@ -102,7 +102,7 @@ fn labels_in_any_place_of_the_message_are_found() {
 }
 
 #[test]
-fn a_label_that_is_broken_inside_refuses_the_request() {
+fn malformed_label_rejects_request() {
     for broken in [
         &[0x0a, 9, b'a', 0x12, 1, b'b'][..],
         &[0x0a, 1, b'a', 0x12, 9],
@@ -121,7 +121,7 @@ fn a_label_that_is_broken_inside_refuses_the_request() {
 }
 
 #[test]
-fn a_time_far_ahead_costs_only_its_sample() {
+fn future_timestamp_rejects_only_its_sample() {
     let ahead = series(&[("__name__", "m")], &[(1.0, NOW + MAX_AHEAD_MS + 1)]);
     let (taken_in_part, refusals) =
         take(&request(vec![series(&[("__name__", "good")], &[(1.0, NOW)]), ahead]), Version::V1);
@@ -131,7 +131,7 @@ fn a_time_far_ahead_costs_only_its_sample() {
 }
 
 #[test]
-fn of_several_samples_of_one_time_the_first_is_taken() {
+fn first_sample_wins_for_duplicate_timestamp() {
     let target = |name: &str, value: f64| series(&[("__name__", name), ("instance", "i")], &[(value, NOW)]);
     let twice = || vec![target("a", 1.0), target("b", 2.0), target("a", 3.0)];
     let intake = intake();
@@ -140,7 +140,7 @@ fn of_several_samples_of_one_time_the_first_is_taken() {
         let lines = lines(&taken.unwrap().batches);
         assert_eq!(lines, ["{__name__=\"a\", instance=\"i\"} 1 0", "{__name__=\"b\", instance=\"i\"} 2 0"]);
         assert!(
-            refusals.invalid_samples == 1 && refusals.text().contains("several values at one time"),
+            refusals.invalid_samples == 1 && refusals.text().contains("multiple values for one timestamp"),
             "{}",
             refusals.text()
         );
@@ -152,7 +152,7 @@ fn of_several_samples_of_one_time_the_first_is_taken() {
 }
 
 #[test]
-fn metadata_entries_and_unknown_fields_are_read_over() {
+fn metadata_and_unknown_fields_are_skipped() {
     let metadata =
         MetricMetadata { metric_family_name: "m".into(), help: "h".into(), ..MetricMetadata::default() };
     let message = WriteRequest {
@@ -187,7 +187,7 @@ fn with_histogram(histogram: Histogram) -> TimeSeries {
 }
 
 #[test]
-fn native_histograms_go_to_the_details_of_their_rows() {
+fn native_histograms_are_stored_in_details() {
     let taken = taken(vec![series(&[("__name__", "h")], &[(1.0, NOW - 1)]), with_histogram(native())]);
     assert_eq!((taken.samples, taken.histograms), (1, 1));
     let batch = &taken.batches[0];
@@ -206,7 +206,7 @@ fn native_histograms_go_to_the_details_of_their_rows() {
 }
 
 #[test]
-fn float_histograms_and_custom_buckets_are_read() {
+fn float_and_custom_bucket_histograms_are_decoded() {
     let custom = Histogram {
         count: Some(histogram::Count::CountFloat(2.5)),
         zero_count: Some(histogram::ZeroCount::ZeroCountFloat(0.0)),
@@ -228,7 +228,7 @@ fn float_histograms_and_custom_buckets_are_read() {
 }
 
 #[test]
-fn a_stale_histogram_is_a_staleness_marker_like_others() {
+fn stale_histogram_becomes_stale_marker() {
     let taken =
         taken(vec![with_histogram(Histogram { sum: STALE_NAN, timestamp: NOW, ..Histogram::default() })]);
     assert_eq!((taken.samples, taken.histograms), (1, 0));
@@ -236,7 +236,7 @@ fn a_stale_histogram_is_a_staleness_marker_like_others() {
 }
 
 #[test]
-fn finer_resolutions_are_reduced_to_eight() {
+fn schemas_above_eight_are_reduced() {
     // Resolution 9: buckets 1 and 2 make 1, 3 and 4 make 2, 7 makes 4.
     let fine = Histogram {
         schema: 9,
@@ -259,7 +259,7 @@ fn finer_resolutions_are_reduced_to_eight() {
 }
 
 #[test]
-fn histograms_that_contradict_themselves_are_left_out() {
+fn invalid_histograms_are_rejected() {
     let good = native();
     for (bad, part) in [
         (Histogram { schema: -5, ..good.clone() }, "got -5"),
@@ -307,7 +307,7 @@ fn histograms_that_contradict_themselves_are_left_out() {
 }
 
 #[test]
-fn custom_bounds_must_increase_be_finite_and_be_enough() {
+fn custom_bounds_are_validated() {
     let custom = |bounds: &[f64], length: u32| Histogram {
         schema: model::CUSTOM_BUCKETS_SCHEMA,
         positive_spans: vec![BucketSpan { offset: 0, length }],
@@ -330,7 +330,7 @@ fn exemplar(trace: &str, timestamp: i64) -> Exemplar {
 }
 
 #[test]
-fn exemplars_go_to_the_last_sample_of_their_series() {
+fn exemplars_attach_to_last_sample_of_series() {
     let mut with = series(&[("__name__", "m")], &[(1.0, NOW), (2.0, NOW + 1)]);
     with.exemplars = vec![exemplar("abc", NOW), exemplar("def", 0)];
     let taken = taken(vec![with]);
@@ -342,7 +342,7 @@ fn exemplars_go_to_the_last_sample_of_their_series() {
 }
 
 #[test]
-fn exemplars_that_come_apart_from_their_sample_find_it() {
+fn separately_sent_exemplars_attach_to_their_sample() {
     // Prometheus sends them in a separate message with the same labels, before or after the sample.
     let apart = |name: &str| TimeSeries {
         labels: vec![label("__name__", name)],
@@ -361,7 +361,7 @@ fn exemplars_that_come_apart_from_their_sample_find_it() {
 }
 
 #[test]
-fn exemplars_that_prometheus_drops_are_dropped_and_counted() {
+fn invalid_exemplars_are_dropped_and_counted() {
     let mut with = series(&[("__name__", "m")], &[(1.0, NOW)]);
     with.exemplars = vec![
         exemplar(&"x".repeat(121), NOW),
@@ -373,7 +373,7 @@ fn exemplars_that_prometheus_drops_are_dropped_and_counted() {
 }
 
 #[test]
-fn details_of_left_out_series_are_left_out_too() {
+fn details_of_rejected_series_are_dropped() {
     let mut bad = with_histogram(native());
     bad.labels.clear();
     bad.exemplars = vec![exemplar("a", NOW)];
@@ -384,7 +384,7 @@ fn details_of_left_out_series_are_left_out_too() {
 }
 
 #[test]
-fn exemplars_without_a_sample_form_batches_with_one_row_per_series() {
+fn exemplars_without_sample_get_one_row_per_series() {
     let alone = |labels: &[(&str, &str)], trace: &str| TimeSeries {
         exemplars: vec![exemplar(trace, NOW - 5)],
         ..series(labels, &[])
@@ -396,7 +396,7 @@ fn exemplars_without_a_sample_form_batches_with_one_row_per_series() {
     let (taken, refusals) = take(&request(all), Version::V1);
     let taken = taken.unwrap();
     assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (0, 3, 2));
-    assert!(refusals.text().contains("no metric name"), "{}", refusals.text());
+    assert!(refusals.text().contains("missing metric name"), "{}", refusals.text());
     let [batch] = &taken.batches[..] else { panic!("{:?}", taken.batches) };
     assert!(batch.is_exemplars_only() && batch.len() == 2 && batch.timestamp == NOW - 5);
     for (row, series) in (0..).zip(batch.layout.iter()) {

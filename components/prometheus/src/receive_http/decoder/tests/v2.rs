@@ -23,7 +23,7 @@ fn taken(request: &Request) -> Taken {
 }
 
 #[test]
-fn symbols_become_labels_and_start_times_go_with_their_samples() {
+fn symbols_become_labels_and_start_times_are_kept() {
     let mut symbols = Symbols::default();
     let first = one(&mut symbols, &[("job", "j"), ("__name__", "m"), ("empty", "")], vec![sample(1.0, NOW)]);
     let second = one(
@@ -48,7 +48,7 @@ fn symbols_become_labels_and_start_times_go_with_their_samples() {
 }
 
 #[test]
-fn a_series_goes_the_same_way_in_both_versions() {
+fn routing_is_the_same_in_both_versions() {
     let labels = [("__name__", "m"), ("instance", "10.0.0.7:9100"), ("job", "node")];
     let mut symbols = Symbols::default();
     let second = one(&mut symbols, &labels, vec![sample(1.0, NOW)]);
@@ -58,7 +58,7 @@ fn a_series_goes_the_same_way_in_both_versions() {
 }
 
 #[test]
-fn references_need_not_be_packed_and_symbols_may_come_last() {
+fn unpacked_references_and_trailing_symbols_are_accepted() {
     // Series: labels_refs 1, 2 one by one; a sample without fields (0 at 0). Then symbols "", "__name__",
     // "m".
     let bytes = [
@@ -100,7 +100,7 @@ fn metadata_of(taken: &Taken) -> Vec<Option<(String, MetricType, String, String)
 }
 
 #[test]
-fn metadata_goes_on_only_if_it_is_wanted() {
+fn metadata_is_forwarded_only_when_enabled() {
     assert_eq!(metadata_of(&described(false, false)), [None, None, None]);
     let family =
         Some(("t_seconds".to_owned(), MetricType::Histogram, "How long.".to_owned(), "seconds".to_owned()));
@@ -108,7 +108,7 @@ fn metadata_goes_on_only_if_it_is_wanted() {
 }
 
 #[test]
-fn type_and_unit_replace_labels_of_their_names_where_something_is_said() {
+fn type_and_unit_metadata_override_labels() {
     let taken = described(false, true);
     assert_eq!(
         sorted_lines(&taken.batches),
@@ -122,7 +122,7 @@ fn type_and_unit_replace_labels_of_their_names_where_something_is_said() {
 }
 
 #[test]
-fn metadata_that_changes_is_not_hidden_by_what_was_known() {
+fn changed_metadata_bypasses_cache() {
     let intake = RequestDecoder::new(Options { append_metadata: true, type_and_unit_labels: false });
     let with_help = |help: &str| {
         let mut symbols = Symbols::default();
@@ -138,7 +138,7 @@ fn metadata_that_changes_is_not_hidden_by_what_was_known() {
 }
 
 #[test]
-fn histograms_and_exemplars_are_read() {
+fn histograms_and_exemplars_are_decoded() {
     let mut symbols = Symbols::default();
     let labels_refs = symbols.labels(&[("trace_id", "abc")]);
     let native = Histogram {
@@ -162,7 +162,7 @@ fn histograms_and_exemplars_are_read() {
 }
 
 #[test]
-fn what_is_wrong_with_one_series_costs_only_that_series() {
+fn invalid_series_does_not_affect_others() {
     let mut symbols = Symbols::default();
     let good = one(&mut symbols, &[("__name__", "good")], vec![sample(1.0, NOW)]);
     let name_refs = good.labels_refs.clone();
@@ -176,10 +176,10 @@ fn what_is_wrong_with_one_series_costs_only_that_series() {
         series
     };
     let cases: Vec<(TimeSeries, &str)> = vec![
-        (bad(&|s| s.labels_refs.push(0)), "without a value"),
+        (bad(&|s| s.labels_refs.push(0)), "has no value"),
         (bad(&|s| s.labels_refs = vec![1, 99]), "symbols 1 and 99"),
-        (bad(&|s| s.labels_refs.clear()), "no metric name"),
-        (bad(&|s| s.labels_refs.extend(name_refs.clone())), "comes twice"),
+        (bad(&|s| s.labels_refs.clear()), "missing metric name"),
+        (bad(&|s| s.labels_refs.extend(name_refs.clone())), "duplicate label"),
         (bad(&|s| s.metadata = Some(Metadata { r#type: 1, help_ref: 77, unit_ref: 0 })), "symbols 77"),
         (bad(&|s| s.samples.clear()), "at least one sample"),
         (bad(&|s| s.samples = vec![sample(1.0, NOW + MAX_AHEAD_MS + 1)]), "too far in the future"),
@@ -226,7 +226,7 @@ fn an_exemplar_is_accepted_with_or_without_its_sample() {
 }
 
 #[test]
-fn the_answer_names_some_refusals_and_counts_the_rest() {
+fn response_lists_some_rejections_and_counts_the_rest() {
     let mut symbols = Symbols::default();
     let bad = (0..1000).map(|_| one(&mut symbols, &[("a", "1")], vec![sample(1.0, NOW)])).collect();
     let (_, refusals) = take(&symbols.request(bad), Version::V2);
@@ -236,8 +236,11 @@ fn the_answer_names_some_refusals_and_counts_the_rest() {
 }
 
 #[test]
-fn a_message_of_the_other_version_is_empty() {
+fn v1_message_decodes_as_empty_v2_request() {
     let message = request(vec![series(&[("__name__", "m")], &[(1.0, NOW)])]);
     let (taken, refusals) = take(&message, Version::V2);
-    assert!(taken.unwrap().batches.is_empty() && refusals.count == 0, "field numbers are apart for this");
+    assert!(
+        taken.unwrap().batches.is_empty() && refusals.count == 0,
+        "the versions use distinct field numbers"
+    );
 }

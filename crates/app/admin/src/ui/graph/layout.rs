@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_is_a_straight_line_and_another_one_is_below() {
+    fn chain_is_straight_and_separate_chains_are_stacked() {
         let layout = layout(&[BOX; 5], &[(0, 1), (1, 2), (3, 4)]);
         let place =
             |node: usize| layout.items.iter().find(|item| item.node == node).map(|item| (item.x, item.y));
@@ -341,7 +341,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_two_boxes_overlap_whatever_the_graph(edges in proptest::collection::vec((0_usize..30, 0_usize..30), 0..80)) {
+        fn boxes_never_overlap(edges in proptest::collection::vec((0_usize..30, 0_usize..30), 0..80)) {
             let edges: Vec<_> = edges.into_iter().filter(|(from, to)| from != to).collect();
             let sizes = [BOX, BOX, (500.0, 120.0), BOX, (200.0, 300.0)].repeat(6);
             let layout = layout(&sizes, &edges);

@@ -49,23 +49,25 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let table = Table {
         id: "edges",
-        columns: &["From", "To", "Hands on#"],
+        columns: &["From", "To", "Throughput#"],
         rows: drawing.edges.iter().map(row).collect(),
-        empty: text("No component gives data to another one."),
+        empty: text("No component sends data to another."),
     };
     let mut more = vec![subject(module)];
     more.extend(defined);
     if drawing.left_out > 0 {
         let rest = page::number(drawing.left_out as u64);
-        let why =
-            format!("{rest} more are not drawn, {MAX_DRAWN} at most are: choose one and hide the others.");
+        let why = format!(
+            "{rest} more components exceed the limit of {MAX_DRAWN}. Select a component and hide \
+                 unrelated ones."
+        );
         more.push(vec![Bit::Bad(why)]);
     }
     more.extend((!modules.is_empty()).then(|| folding(asked, open)));
     let answer = Part::Answer { title: count(drawing.drawn.len(), "component"), more };
     let choices = all.iter().filter(|one| one.module_id == module).chain(drawing.drawn);
     let form = Part::Form(form(choices.map(|one| &*one.id).collect(), asked));
-    let table = Part::Section("As a table", vec![Part::Table(table)]);
+    let table = Part::Section("Connections", vec![Part::Table(table)]);
     Page { title: "Graph".to_owned(), parts: vec![answer, form, graph, table] }
 }
 
@@ -84,22 +86,22 @@ fn keep_way(shown: &mut Vec<&ComponentInfo>, focus: &str) {
 
 fn subject(module: &str) -> Line {
     if module.is_empty() {
-        return text("From sources on the left to receivers on the right.");
+        return text("Data flows from sources on the left to destinations on the right.");
     }
     vec![
-        Bit::Text("What is inside of ".to_owned()),
+        Bit::Text("Components inside ".to_owned()),
         page::component(owner(module)),
         Bit::Text(". ".to_owned()),
-        link("/graph", "Show what is around it"),
+        link("/graph", "Show the top-level graph"),
     ]
 }
 
 fn folding(asked: &Asked, open: &str) -> Line {
     match open {
-        "all" => vec![link(asked.with("open", "none"), "Fold the modules")],
+        "all" => vec![link(asked.with("open", "none"), "Collapse modules")],
         _ => vec![
-            Bit::Text("Modules are folded: click one, or ".to_owned()),
-            link(asked.with("open", "all"), "open all"),
+            Bit::Text("Modules are collapsed: click one, or ".to_owned()),
+            link(asked.with("open", "all"), "expand all"),
         ],
     }
 }
@@ -121,13 +123,13 @@ fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
         fields: vec![
             Field {
                 name: "focus",
-                label: "Show the way through",
+                label: "Highlight path through",
                 value: asked.get("focus").to_owned(),
                 control: Control::Choice(choices),
             },
             Field {
                 name: "only",
-                label: "Hide the others",
+                label: "Hide unrelated",
                 value: asked.get("only").to_owned(),
                 control: Control::Check,
             },
@@ -185,7 +187,7 @@ mod tests {
     use super::{draw::short, *};
 
     #[test]
-    fn the_way_through_a_component_has_what_comes_before_and_after_it() {
+    fn path_includes_upstream_and_downstream_components() {
         let edges = [("a", "b"), ("b", "c"), ("x", "c"), ("b", "d")];
         assert_eq!(way("b", &edges), BTreeSet::from(["a", "b", "c", "d"]));
         assert_eq!(way("x", &edges), BTreeSet::from(["x", "c"]));

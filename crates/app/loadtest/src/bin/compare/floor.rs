@@ -36,7 +36,9 @@ pub fn agent() -> io::Result<Agent> {
 
 /// Runs until the process is stopped. `arguments` are built by [`agent`].
 pub fn run(arguments: &[String]) -> io::Result<()> {
-    let [port, list, write, interval] = arguments else { return Err(io::Error::other("four arguments")) };
+    let [port, list, write, interval] = arguments else {
+        return Err(io::Error::other("expected four arguments"));
+    };
     let step = Duration::from_millis(interval.parse().map_err(io::Error::other)?) / STEPS as u32;
     let mut targets = targets(list)?;
     let mut sink = Connection::open(write)?;

@@ -75,16 +75,17 @@ async fn measure() -> ExitCode {
 async fn run(options: &Options) -> Result<(), CompareError> {
     let mut agents = agents(options);
     if options.floor {
-        agents.push(
-            floor::agent().map_err(|source| CompareError::System { what: "the floor".to_owned(), source })?,
-        );
+        agents.push(floor::agent().map_err(|source| CompareError::System {
+            what: "failed to locate the baseline program".to_owned(),
+            source,
+        })?);
     }
     let measured = compare(&agents, &load(options), |line| eprintln!("{line}")).await?;
     println!("{}", table(&measured));
     let json = serde_json::to_string(&measured).unwrap_or_default();
     match &options.json {
         Some(path) => {
-            let what = || format!("can't write {}", path.display());
+            let what = || format!("failed to write {}", path.display());
             std::fs::write(path, json).map_err(|source| CompareError::System { what: what(), source })?;
         }
         None => println!("{json}"),

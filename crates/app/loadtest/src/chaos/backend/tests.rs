@@ -31,7 +31,7 @@ fn send(backend: &Backend, arrival_ms: i64, rows: &[Row]) -> (String, Vec<Outcom
 }
 
 #[test]
-fn an_out_of_order_sample_rolls_back_the_whole_request() {
+fn out_of_order_sample_rolls_back_the_whole_request() {
     let backend = Backend::default();
     send(&backend, 0, &[("a", "", 20, 1.0)]);
     let response = send(&backend, 0, &[("b", "", 30, 1.0), ("a", "", 10, 1.0)]);

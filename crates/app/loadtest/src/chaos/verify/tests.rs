@@ -104,7 +104,7 @@ impl Run {
 }
 
 #[test]
-fn a_clean_handover_passes() {
+fn clean_handover_passes() {
     let run = Run::new().scrape("a", 0..10).stop("a", 10).scrape("b", 10..SLOTS);
     run.expect(&[], &[]);
     assert_eq!(verify(&run.0).delivered, 30);
@@ -117,14 +117,14 @@ fn late_scrapes_stay_in_their_slots() {
 }
 
 #[test]
-fn a_graceful_stop_may_neither_miss_nor_lose_a_scrape() {
+fn graceful_stop_may_not_miss_or_lose_a_scrape() {
     let stopped = || Run::new().scrape("a", 0..9).stop("a", 10);
     stopped().scrape("b", 10..SLOTS).expect(&[Kind::MissedScrape], &[]);
     stopped().lose("a", 9..10).scrape("b", 10..SLOTS).expect(&[Kind::LostScrape], &[]);
 }
 
 #[test]
-fn a_stream_that_ends_early_or_never_starts_fails() {
+fn stream_that_ends_early_or_never_starts_fails() {
     Run::new().expect(&[Kind::MissedScrape], &[]);
     Run::new().scrape("a", 0..27).kill("a", 27, true).expect(&[Kind::MissedScrape], &[]);
     let mut one_replica = Run::new().scrape("a", 0..SLOTS);
@@ -133,7 +133,7 @@ fn a_stream_that_ends_early_or_never_starts_fails() {
 }
 
 #[test]
-fn a_kill_may_cost_the_scrapes_until_a_timely_takeover() {
+fn kill_allows_gaps_until_a_timely_takeover() {
     let killed = || Run::new().scrape("a", 0..10).kill("a", 10, false);
     killed().scrape("b", 12..SLOTS).expect(&[], &[(Allowance::Takeover, 2)]);
     killed().scrape("b", 17..SLOTS).expect(&[Kind::MissedScrape; 2], &[(Allowance::Takeover, 5)]);
@@ -141,7 +141,7 @@ fn a_kill_may_cost_the_scrapes_until_a_timely_takeover() {
 }
 
 #[test]
-fn a_kill_does_not_excuse_a_gap_on_another_node() {
+fn kill_does_not_excuse_a_gap_on_another_node() {
     let run = Run::new().scrape("b", 0..10).kill("a", 10, true).scrape("b", 11..SLOTS);
     run.expect(&[Kind::MissedScrape], &[]);
     let run = Run::new().scrape("b", 0..9).lose("b", 9..10).kill("a", 10, true).scrape("b", 10..SLOTS);
@@ -149,7 +149,7 @@ fn a_kill_does_not_excuse_a_gap_on_another_node() {
 }
 
 #[test]
-fn a_kill_costs_the_backlog_only_if_the_storage_is_lost() {
+fn kill_loses_the_backlog_only_with_lost_storage() {
     let run = |lost| Run::new().scrape("a", 0..5).lose("a", 5..10).kill("a", 10, lost).scrape("b", 10..SLOTS);
     run(false).expect(&[Kind::LostScrape; 3], &[(Allowance::Unsynced, 2)]);
     run(true).expect(&[], &[(Allowance::Unsynced, 2), (Allowance::StorageLost, 3)]);
@@ -162,7 +162,7 @@ fn lost_storage_does_not_excuse_a_hole_before_delivered_scrapes() {
 }
 
 #[test]
-fn a_kill_may_cost_a_backlog_that_the_node_received_from_a_peer() {
+fn kill_may_lose_a_backlog_received_from_a_peer() {
     let left = || Run::new().scrape("a", 0..8).lose("a", 8..10).stop("a", 10).scrape("c", 10..SLOTS);
     left().kill("b", 11, false).expect(&[], &[(Allowance::Unsynced, 2)]);
     left().kill("b", 20, true).expect(&[], &[(Allowance::StorageLost, 2)]);
@@ -171,7 +171,7 @@ fn a_kill_may_cost_a_backlog_that_the_node_received_from_a_peer() {
 }
 
 #[test]
-fn an_out_of_order_backlog_fails_unless_its_node_returned_too_late() {
+fn out_of_order_backlog_fails_unless_the_node_returned_late() {
     let run = Run::new().scrape("a", 0..9).scrape_at("a", at(9), at(28)).kill("a", 10, false);
     let mut run = run.scrape("b", 10..SLOTS);
     run.expect(&[Kind::OutOfOrder], &[]);
@@ -228,7 +228,7 @@ fn only_a_long_enough_stall_of_the_owner_excuses_a_gap() {
 }
 
 #[test]
-fn a_bad_request_fails() {
+fn bad_request_fails() {
     let mut run = Run::new().scrape("a", 0..SLOTS);
     run.0.bad_requests.push(BadRequest { arrival_ms: at(3), sender: "a".into(), reason: "mixed".into() });
     run.expect(&[Kind::BadRequest], &[]);

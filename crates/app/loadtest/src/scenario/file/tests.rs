@@ -52,7 +52,7 @@ steps:
 ";
 
 #[test]
-fn everything_that_can_be_said_is_read() {
+fn parses_every_key() {
     let scenario = parse("x.yaml", EVERYTHING).unwrap();
     assert_eq!(
         (scenario.name.as_str(), scenario.nodes(), scenario.interval(), scenario.length()),
@@ -93,14 +93,14 @@ fn everything_that_can_be_said_is_read() {
 }
 
 #[test]
-fn a_file_may_say_next_to_nothing() {
+fn minimal_file_uses_defaults() {
     let scenario = parse("x.yaml", "steps: []\n").unwrap();
     assert_eq!(
         (scenario.nodes(), scenario.interval(), scenario.length(), scenario.most_targets()),
         (3, S(2), S(60), 60)
     );
     let one = parse("x.yaml", "steps:\n- {at: 10s, join: 1}\n").unwrap();
-    assert_eq!(one.length(), S(10 + 15 + 8), "long enough to see it");
+    assert_eq!(one.length(), S(10 + 15 + 8), "long enough to observe the step");
 }
 
 /// Returns the error message for a file, with one line per problem.
@@ -109,35 +109,35 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn what_can_t_be_read_is_told_with_line_cause_and_remedy() {
+fn parse_errors_have_line_cause_and_remedy() {
     for (text, expected) in [
         ("stepps: []\n", "x.yaml:1: unknown key `stepps`; did you mean `steps`?"),
         ("steps:\n- at: 5s\n  kil: any\n", "x.yaml:3: unknown key `kil`; did you mean `kill`?"),
         (
             "cluster:\n  size: 3\n",
-            "x.yaml:2: unknown key `size`; known here: nodes, arguments, environment, config",
+            "x.yaml:2: unknown key `size`; expected one of: nodes, arguments, environment, config",
         ),
         ("targets:\n  count: 5\n  seris: 3\n", "x.yaml:3: unknown key `seris`; did you mean `series`?"),
         (
             "steps:\n- at: 5s\n  kill: nayone\n",
-            "x.yaml:3: \"nayone\" is no node: write its number from 1 on, oldest, newest or any",
+            "x.yaml:3: \"nayone\" is not a node: use a number from 1, oldest, newest or any",
         ),
         ("steps:\n- at: 5s\n  kill: {nod: 1}\n", "x.yaml:3: unknown key `nod`; did you mean `node`?"),
         (
             "steps:\n- at: 5s\n  allow: {gaps: few}\n",
-            "x.yaml:3: \"few\" is no limit: write a whole number from 0 on, or any",
+            "x.yaml:3: \"few\" is not a limit: use a non-negative integer, or any",
         ),
-        ("targets:\n  mix: 90%:5\n", "x.yaml:2: the shares of the mix add up to 90.0 %, not to 100 %"),
+        ("targets:\n  mix: 90%:5\n", "x.yaml:2: the shares of the mix add up to 90.0%, expected 100%"),
         (
             "steps:\n- at: 5\n  join: 1\n",
-            "x.yaml:2: \"5\" is not a duration: write numbers with units, such as 500ms, 10s, 2m or 1h30m",
+            "x.yaml:2: \"5\" is not a duration: use numbers with units, such as 500ms, 10s, 2m or 1h30m",
         ),
         (
             "steps:\n- at: 5s\n  cut: {node: any, for: 5s, mode: drop}\n",
-            "x.yaml:3: unknown word `drop`; known here: stall, reset",
+            "x.yaml:3: unknown value `drop`; expected one of: stall, reset",
         ),
         ("steps:\n- at: 5s\n  pause: {node: any}\n", "x.yaml:3: `for` is missing"),
-        ("", "x.yaml:1: the file ends too soon; a scenario has at least `steps`"),
+        ("", "x.yaml:1: unexpected end of file; a scenario needs at least `steps`"),
     ] {
         assert_eq!(refused(text), expected);
     }
@@ -145,40 +145,40 @@ fn what_can_t_be_read_is_told_with_line_cause_and_remedy() {
 }
 
 #[test]
-fn what_makes_no_sense_is_told_all_at_once() {
+fn validation_reports_all_problems() {
     let steps = |steps: &str| refused(&format!("for: 5m\nsteps:\n{steps}"));
     for (text, expected) in [
         ("- join: 1\n", "the step has no `at`"),
-        ("- at: 5s\n", "the step does nothing: give it one of join, leave"),
+        ("- at: 5s\n", "the step has no action: add one of join, leave"),
         (
             "- {at: 5s, join: 1, kill: any}\n",
-            "the step does several things, join and kill: make a step of each",
+            "the step has several actions, join and kill: use one step per action",
         ),
         (
             "- {at: 9s, join: 1}\n- {at: 5s, kill: any}\n",
-            "x.yaml:4: at: 5s: the step before is at 9s; put steps in order",
+            "x.yaml:4: at: 5s: the previous step is at 9s; list steps in chronological order",
         ),
         ("- {at: 5s, join: 0}\n", "at least 1"),
-        ("- {at: 5s, kill: {node: any, count: 3}}\n", "kill: 3 of 3 nodes: one must stay, to take over"),
+        ("- {at: 5s, kill: {node: any, count: 3}}\n", "kill: 3 of 3 nodes: one must remain to take over"),
         (
             "- {at: 5s, leave: any}\n- {at: 6s, leave: any}\n- {at: 7s, leave: any}\n",
             "x.yaml:5: leave: 1 of 1 nodes",
         ),
-        ("- {at: 5s, kill: 7}\n", "kill: there is no node-7 yet: 3 were started until then"),
+        ("- {at: 5s, kill: 7}\n", "kill: node-7 does not exist yet: 3 have been started by then"),
         (
             "- {at: 5s, kill: 2}\n- {at: 6s, pause: {node: 2, for: 3s}}\n",
-            "x.yaml:4: pause: node-2 is gone by then",
+            "x.yaml:4: pause: node-2 has been stopped by then",
         ),
         ("- {at: 5s, pause: {node: any, for: 0s}}\n", "`for` must be longer than 0s"),
         ("- {at: 5s, receiver: {fault: slow, for: 5s}}\n", "`fault: slow` needs `delay`"),
         ("- {at: 5s, receiver: {fault: error, status: 200, for: 5s}}\n", "a status from 400 to 599"),
-        ("- {at: 5s, targets: {churn: true}}\n", "no series churn; say which share does"),
-        ("- {at: 5s, targets: {remove: 60}}\n", "there are 60, and one must stay"),
-        ("- {at: 5s, targets: {add: 1, remove: 1}}\n", "give one of `add: 10`"),
-        ("- {at: 5s, configure: {}}\n", "give one of `template: FILE` and `append: BLOCKS`"),
+        ("- {at: 5s, targets: {churn: true}}\n", "no series churn; set the share"),
+        ("- {at: 5s, targets: {remove: 60}}\n", "there are 60, and one must remain"),
+        ("- {at: 5s, targets: {add: 1, remove: 1}}\n", "set exactly one of `add: 10`"),
+        ("- {at: 5s, configure: {}}\n", "set exactly one of `template: FILE` and `append: BLOCKS`"),
         (
             "- {at: 298s, kill: any}\n",
-            "x.yaml:3: kill at 298s: its effects may last until 307s, but the whole ends after 300s",
+            "x.yaml:3: kill at 298s: its effects may last until 307s, but the scenario ends after 300s",
         ),
     ] {
         assert!(steps(text).contains(expected), "{}\n{expected}", steps(text));
@@ -191,12 +191,12 @@ fn what_makes_no_sense_is_told_all_at_once() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named_and_paths_are_meant_from_the_file() {
+fn read_reports_missing_files_and_resolves_relative_paths() {
     assert!(
         read(Path::new("/does/not/exist.yaml"))
             .unwrap_err()
             .to_string()
-            .starts_with("/does/not/exist.yaml: can't read it: ")
+            .starts_with("/does/not/exist.yaml: failed to read the file: ")
     );
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("small.yaml");
@@ -221,7 +221,7 @@ fn a_file_that_is_not_there_is_named_and_paths_are_meant_from_the_file() {
 }
 
 #[test]
-fn the_default_story_makes_sense_and_a_short_one_does_not() {
+fn default_scenario_is_valid_unless_too_short() {
     let story = |nodes, length| check(&Scenario::story(nodes, Some(S(length))));
     assert_eq!(story(3, 60), []);
     assert!(
@@ -230,5 +230,5 @@ fn the_default_story_makes_sense_and_a_short_one_does_not() {
         story(3, 20)
     );
     assert_eq!(story(3, 36), []);
-    assert!(story(1, 60)[0].text.contains("one must stay"));
+    assert!(story(1, 60)[0].text.contains("one must remain"));
 }

@@ -23,16 +23,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 /// The variable with the mock's arguments, one per line. If it is unset, [`process`] does nothing.
-const ARGUMENTS: &str = "STAND_IN_ARGUMENTS";
+const ARGUMENTS: &str = "MOCK_ARGUMENTS";
 /// The variable that selects the mock's behaviour. See [`process`].
-pub const BEHAVIOUR: &str = "STAND_IN_BEHAVIOUR";
+pub const BEHAVIOUR: &str = "MOCK_BEHAVIOR";
 
 /// Writes a script to `dir` that runs the test `process` with the script's arguments.
 pub fn binary(dir: &Path) -> PathBuf {
     let path = dir.join("collector");
     let this = std::env::current_exe().unwrap();
     let script = format!(
-        "#!/bin/sh\n{ARGUMENTS}=$(printf '%s\\n' \"$@\")\nexport {ARGUMENTS}\nexec '{}' --exact stand_in::process --nocapture\n",
+        "#!/bin/sh\n{ARGUMENTS}=$(printf '%s\\n' \"$@\")\nexport {ARGUMENTS}\nexec '{}' --exact \
+         mock::process --nocapture\n",
         this.display()
     );
     let written = dir.join("collector.sh");
@@ -62,7 +63,7 @@ fn process() {
         }
         "port taken once" if !Path::new("tried").exists() => {
             std::fs::write("tried", address).unwrap();
-            eprintln!("can't listen: Address already in use (os error 98)");
+            eprintln!("failed to listen: Address already in use (os error 98)");
             std::process::exit(1);
         }
         _ => {}
@@ -178,7 +179,7 @@ impl Node {
         // Print one line, as the collector does. A backtrace would push the cause out of the log tail, which
         // the cluster reads to detect a port conflict.
         let listener = TcpListener::bind(&self.address).await.unwrap_or_else(|error| {
-            eprintln!("can't listen at {}: {error}", self.address);
+            eprintln!("failed to listen on {}: {error}", self.address);
             std::process::exit(1);
         });
         tokio::spawn(Arc::clone(&self).serve(listener));

@@ -108,7 +108,7 @@ impl Chain {
             return Ok(for_ever(keys));
         }
         if let Some(file) = self.environment.get("AWS_WEB_IDENTITY_TOKEN_FILE") {
-            let missing = || failed(WHO, "AWS_WEB_IDENTITY_TOKEN_FILE is set and AWS_ROLE_ARN is not");
+            let missing = || failed(WHO, "AWS_WEB_IDENTITY_TOKEN_FILE is set but AWS_ROLE_ARN is not");
             let arn = self.environment.get("AWS_ROLE_ARN").ok_or_else(missing)?;
             let session = self.environment.get("AWS_ROLE_SESSION_NAME");
             return self
@@ -147,8 +147,7 @@ impl Chain {
         depth: usize,
     ) -> Pin<Box<dyn Future<Output = Result<Lease<Keys>, StepError>> + Send + '_>> {
         Box::pin(async move {
-            let missing =
-                || failed(WHO, format!("there is no profile {name:?} in {}", self.profiles.shown()));
+            let missing = || failed(WHO, format!("profile {name:?} not found in {}", self.profiles.shown()));
             let profile = match self.profile(&name)? {
                 None if name == "default" => Profile::default(),
                 found => found.ok_or_else(missing)?,
@@ -165,14 +164,16 @@ impl Chain {
             if profile.get("mfa_serial").is_some() {
                 return Err(failed(
                     WHO,
-                    format!("profile {name:?} wants a second factor (mfa_serial), which nobody could enter"),
+                    format!("profile {name:?} requires interactive MFA (mfa_serial), which is not supported"),
                 ));
             }
             let base = match profile.get("source_profile") {
                 Some(_) if depth >= MAX_PROFILES => {
                     return Err(failed(
                         WHO,
-                        format!("more than {MAX_PROFILES} profiles refer to each other, {name:?} among them"),
+                        format!(
+                            "the source_profile chain is longer than {MAX_PROFILES} profiles at {name:?}"
+                        ),
                     ));
                 }
                 Some(source) if source != name => self.of_profile(source.to_owned(), depth + 1).await?,
@@ -195,7 +196,12 @@ impl Chain {
         match profile.get("credential_source") {
             Some("Environment") => {
                 let missing = || {
-                    failed(WHO, format!("profile {name:?} wants the environment's keys, and there are none"))
+                    failed(
+                        WHO,
+                        format!(
+                            "profile {name:?} requires keys from environment variables, but they are not set"
+                        ),
+                    )
                 };
                 return self.of_environment().map(for_ever).ok_or_else(missing);
             }
@@ -204,7 +210,8 @@ impl Chain {
                     failed(
                         WHO,
                         format!(
-                            "profile {name:?} wants the container's credentials, and no variable names them"
+                            "profile {name:?} requires container credentials, but no environment variable \
+                             specifies their URL"
                         ),
                     )
                 };
@@ -215,7 +222,7 @@ impl Chain {
                 let known = "Environment, EcsContainer or Ec2InstanceMetadata";
                 return Err(failed(
                     WHO,
-                    format!("credential_source {other:?} of profile {name:?} is not {known}"),
+                    format!("credential_source {other:?} of profile {name:?} must be {known}"),
                 ));
             }
             None => {}
@@ -235,11 +242,11 @@ impl Chain {
         }
         self.instance.of_metadata().await.map_err(|error| {
             let places = format!(
-                "environment variables, {}, the container or the instance's metadata",
+                "environment variables, {}, the container or instance metadata",
                 self.profiles.shown()
             );
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
-            failed(WHO, format!("no credentials in {places}; the last says: {cause}"))
+            failed(WHO, format!("no credentials in {places}; last error: {cause}"))
         })
     }
 

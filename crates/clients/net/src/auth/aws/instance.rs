@@ -73,15 +73,16 @@ impl Instance {
             return Ok(None);
         };
         let url = Url::parse(&url)
-            .map_err(|error| failed(WHO, format!("the URL of the container's credentials: {error}")))?;
+            .map_err(|error| failed(WHO, format!("invalid container credentials URL: {error}")))?;
         if url.scheme() == "http" && !is_near(&url) {
-            let cause = "the container's credentials are not fetched without TLS but from loopback and the agents of ECS and EKS";
+            let cause = "the container credentials URL must use https unless its host is loopback or the ECS or \
+                 EKS agent";
             return Err(failed(WHO, cause));
         }
         let mut request = request(Method::GET, url.as_str())?;
         if let Some(token) = self.container_token()? {
             let value = sensitive(token.expose()).ok_or_else(|| {
-                failed(WHO, "the container's token holds characters that no header can hold")
+                failed(WHO, "the container token contains characters that are invalid in an HTTP header")
             })?;
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
@@ -96,7 +97,7 @@ impl Instance {
                 .map(|token| Secret::new(token.trim())));
         };
         let read = file::read_secret(Path::new(&path))
-            .map_err(|error| failed(WHO, format!("the container's token: {error}")))?;
+            .map_err(|error| failed(WHO, format!("container token: {error}")))?;
         Ok(Some(read.1))
     }
 
@@ -119,7 +120,7 @@ impl Instance {
             .get("AWS_EC2_METADATA_DISABLED")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         {
-            return Err(failed(WHO, "AWS_EC2_METADATA_DISABLED forbids asking the instance's metadata"));
+            return Err(failed(WHO, "instance metadata is disabled by AWS_EC2_METADATA_DISABLED"));
         }
         let is_v6 = self
             .environment
@@ -138,14 +139,14 @@ impl Instance {
         let mut wanted = request(Method::PUT, url)?;
         wanted.headers_mut().insert("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS);
         let answer = tokio::time::timeout(TOKEN_TIMEOUT, ask(&self.client, WHO, wanted)).await;
-        let cause = match answer.unwrap_or_else(|_| Err(failed(WHO, "no answer"))) {
+        let cause = match answer.unwrap_or_else(|_| Err(failed(WHO, "no response"))) {
             Ok(answer) if answer.status == StatusCode::OK => {
                 let token = sensitive(&text(&answer)?)
-                    .ok_or_else(|| failed(WHO, "the instance's metadata token is none"))?;
+                    .ok_or_else(|| failed(WHO, "the instance metadata token is invalid"))?;
                 return Ok(Some(token));
             }
             Ok(answer) if answer.status == StatusCode::BAD_REQUEST => {
-                return Err(failed(WHO, "the instance's metadata gives no token: 400"));
+                return Err(failed(WHO, "failed to get an instance metadata token: 400"));
             }
             Ok(answer) => answer.status.to_string(),
             Err(error) => error.cause,
@@ -155,13 +156,13 @@ impl Instance {
             .get("AWS_EC2_METADATA_V1_DISABLED")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         {
-            let forbidden = "AWS_EC2_METADATA_V1_DISABLED forbids going on without";
+            let forbidden = "AWS_EC2_METADATA_V1_DISABLED forbids the fallback to IMDSv1";
             return Err(failed(
                 WHO,
-                format!("the instance's metadata gives no token, and {forbidden}: {cause}; {HOP_LIMIT}"),
+                format!("failed to get an instance metadata token, and {forbidden}: {cause}; {HOP_LIMIT}"),
             ));
         }
-        tracing::debug!(cause, "the instance's metadata is asked without a token");
+        tracing::debug!(cause, "querying instance metadata without a token");
         Ok(None)
     }
 
@@ -189,7 +190,7 @@ impl Instance {
         if answer.status == StatusCode::UNAUTHORIZED && token.is_none() {
             return Err(failed(
                 WHO,
-                format!("the instance's metadata wants a token and gives none: {HOP_LIMIT}"),
+                format!("instance metadata requires a token, but none was issued: {HOP_LIMIT}"),
             ));
         }
         text(&expected(url, answer)?)
@@ -202,7 +203,7 @@ fn expected(url: &str, answer: Answer) -> Result<Answer, StepError> {
         StatusCode::OK => Ok(answer),
         status => {
             let path = Url::parse(url).map(|url| url.path().to_owned()).unwrap_or_default();
-            Err(failed(WHO, format!("{path} answers {status}")))
+            Err(failed(WHO, format!("{path} returned {status}")))
         }
     }
 }
@@ -225,7 +226,7 @@ fn request(method: Method, url: &str) -> Result<Request<Full<Bytes>>, StepError>
 
 fn text(answer: &Answer) -> Result<String, StepError> {
     let text = String::from_utf8(answer.body.to_vec())
-        .map_err(|_| failed(WHO, "the instance's metadata is not UTF-8 text"))?;
+        .map_err(|_| failed(WHO, "the instance metadata is not valid UTF-8"))?;
     Ok(text.trim().to_owned())
 }
 
@@ -235,12 +236,12 @@ fn keys(answer: &str) -> Result<Lease<Keys>, StepError> {
     if let Some(code) = answer["Code"].as_str().filter(|code| !code.eq_ignore_ascii_case("Success")) {
         return Err(failed(
             WHO,
-            format!("the instance gives no credentials: {}", code.chars().take(100).collect::<String>()),
+            format!("failed to get instance credentials: {}", code.chars().take(100).collect::<String>()),
         ));
     }
     let part = |name: &str| {
         let text = answer[name].as_str().filter(|text| !text.is_empty());
-        text.ok_or_else(|| failed(WHO, format!("the answer with the credentials has no {name}")))
+        text.ok_or_else(|| failed(WHO, format!("the credentials response has no {name}")))
     };
     let session_token = answer["Token"].as_str().filter(|text| !text.is_empty()).map(Secret::new);
     let keys = Keys {
@@ -256,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_near_hosts_are_asked_without_tls() {
+    fn only_local_hosts_are_allowed_without_tls() {
         for (url, near) in [
             ("http://127.0.0.1:99/x", true),
             ("http://[::1]/", true),

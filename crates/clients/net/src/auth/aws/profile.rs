@@ -133,7 +133,7 @@ mod tests {
                                aws_secret_access_key = T\naws_session_token=U\n";
 
     #[test]
-    fn keys_come_from_the_profile_that_is_asked_for() {
+    fn reads_keys_from_requested_profile() {
         let keys = read("", CREDENTIALS, "default").unwrap().keys().unwrap();
         assert_eq!((keys.id.as_str(), keys.secret.expose(), keys.session_token), ("A", "S#1", None));
         let keys = read("", CREDENTIALS, "other").unwrap().keys().unwrap();
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn both_files_make_one_profile_and_the_file_of_keys_goes_first() {
+    fn credentials_file_overrides_config_file() {
         let config = "; comment\n[profile other]\nregion = eu-central-1\naws_access_key_id = wrong\ns3 =\n  region = nested\n[other]\nregion = no\n";
         let profile = read(config, CREDENTIALS, "other").unwrap();
         assert_eq!((profile.get("region"), profile.keys().unwrap().id.as_str()), (Some("eu-central-1"), "B"));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn files_may_be_elsewhere_or_missing() {
+    fn files_can_be_relocated_or_missing() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("keys");
         std::fs::write(&path, CREDENTIALS).unwrap();

@@ -51,7 +51,7 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
         request.uri = clean(&request.uri)?;
     }
     let time = scope.at.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ").to_string();
-    let unusable = || "the keys hold characters that no header can hold".to_owned();
+    let unusable = || "the keys contain characters that are invalid in an HTTP header".to_owned();
     request.headers.insert("x-amz-date", HeaderValue::try_from(&time).map_err(|_| unusable())?);
     request.headers.remove("x-amz-security-token");
     if let Some(token) = &keys.session_token {

@@ -131,7 +131,7 @@ fn answered(arn: &str, answer: &Answer) -> Result<Lease<Keys>, StepError> {
         return Err(failed(WHO, format!("cannot assume role {arn}: {}: {cause}", answer.status)));
     }
     let part = |name: &str| {
-        element(&text, name).ok_or_else(|| failed(WHO, format!("the answer for role {arn} has no {name}")))
+        element(&text, name).ok_or_else(|| failed(WHO, format!("the response for role {arn} has no {name}")))
     };
     let keys = Keys {
         id: part("AccessKeyId")?,
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_region_has_its_endpoint() {
+    fn endpoint_depends_on_region_partition() {
         for (region, use_fips, url) in [
             ("eu-central-1", false, "https://sts.eu-central-1.amazonaws.com/"),
             ("us-east-1", true, "https://sts-fips.us-east-1.amazonaws.com/"),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_taken_out_of_the_answer() {
+    fn extracts_element_text_from_xml() {
         assert_eq!(element("<a><B>x &amp;lt; y</B><B>z</B></a>", "B").as_deref(), Some("x &lt; y"));
         assert_eq!(element("<a></a>", "B"), None);
         assert_eq!(element("<B>cut off", "B"), None);

@@ -52,8 +52,7 @@ impl MachineIdentity {
     /// platform.
     fn service(&self) -> Result<(Url, HeaderMap, &'static str), StepError> {
         let parse = |url: &str| {
-            Url::parse(url)
-                .map_err(|error| failed(WHO, format!("the URL of the machine's identity: {error}")))
+            Url::parse(url).map_err(|error| failed(WHO, format!("invalid managed identity URL: {error}")))
         };
         let unsupported = |what: &str| failed(WHO, format!("managed identities of {what} are not supported"));
         if let Some(endpoint) = self.environment.get("IDENTITY_ENDPOINT") {
@@ -63,8 +62,9 @@ impl MachineIdentity {
             if self.environment.get("IDENTITY_SERVER_THUMBPRINT").is_some() {
                 return Err(unsupported("Service Fabric"));
             }
-            let value = sensitive(&secret)
-                .ok_or_else(|| failed(WHO, "IDENTITY_HEADER holds characters that no header can hold"))?;
+            let value = sensitive(&secret).ok_or_else(|| {
+                failed(WHO, "IDENTITY_HEADER contains characters that are invalid in an HTTP header")
+            })?;
             let headers = HeaderMap::from_iter([(http::HeaderName::from_static("x-identity-header"), value)]);
             return Ok((parse(&endpoint)?, headers, APP_SERVICE_VERSION));
         }

@@ -35,7 +35,7 @@ fn pairs(expected: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn an_application_shows_its_secret() {
+async fn oauth_sends_client_secret() {
     let server = Server::plain(granted).await;
     let block = format!(
         "oauth {{\n client_id = \"{CLIENT}\"\n client_secret = \"hunter2&\"\n tenant_id = \"my.tenant\"\n}}"
@@ -53,7 +53,7 @@ async fn an_application_shows_its_secret() {
 }
 
 #[tokio::test]
-async fn a_token_is_renewed_at_half_of_its_lifetime() {
+async fn token_is_renewed_at_half_its_lifetime() {
     let server = Server::plain(granted).await;
     let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url(""))]);
     let tokens = tokens(&format!("managed_identity {{\n client_id = \"{CLIENT}\"\n}}"), None, environment);
@@ -67,7 +67,7 @@ async fn a_token_is_renewed_at_half_of_its_lifetime() {
 }
 
 #[tokio::test]
-async fn a_workload_shows_its_token_and_a_rotated_one_the_next_time() {
+async fn workload_identity_rereads_rotated_token_file() {
     let server = Server::plain(granted).await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
@@ -96,7 +96,7 @@ async fn a_workload_shows_its_token_and_a_rotated_one_the_next_time() {
 }
 
 #[tokio::test]
-async fn a_machine_asks_its_metadata_service() {
+async fn managed_identity_queries_metadata_service() {
     let server = Server::plain(granted).await;
     let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url("/"))]);
     let block = format!("cloud = \"AzureChina\"\nmanaged_identity {{\n client_id = \"{CLIENT}\"\n}}");
@@ -111,7 +111,7 @@ async fn a_machine_asks_its_metadata_service() {
 const METADATA_PATH: &str = "/metadata/identity/oauth2/token";
 
 #[tokio::test]
-async fn an_app_asks_the_service_that_variables_name() {
+async fn app_service_uses_endpoint_from_environment() {
     let server = Server::plain(granted).await;
     let environment =
         Environment::of([("IDENTITY_ENDPOINT", &server.url("/msi/token")), ("IDENTITY_HEADER", "hunter2")]);
@@ -144,7 +144,7 @@ fn environment_of(variables: &[(&str, &str)]) -> Environment {
 }
 
 #[tokio::test]
-async fn the_sdk_block_takes_what_it_finds() {
+async fn sdk_block_uses_first_available_credential() {
     let (authority, machine) = (Server::plain(granted).await, Server::plain(granted).await);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
@@ -189,7 +189,7 @@ async fn the_sdk_block_takes_what_it_finds() {
 }
 
 #[tokio::test]
-async fn refusals_are_told_without_secrets() {
+async fn errors_do_not_leak_secrets() {
     let server = Server::plain(|_| {
         let body = r#"{"error":"invalid_client","error_description":"hunter2"}"#;
         http::Response::builder().status(401).body(body.into()).unwrap()
@@ -201,7 +201,7 @@ async fn refusals_are_told_without_secrets() {
     assert_eq!(error.cause, "azuread: cannot fetch token: 401 Unauthorized: invalid_client");
     let silent = Server::plain(|_| ok(r#"{"access_token":"t"}"#)).await;
     let error = tokens(&block, Some(&silent), Environment::of([])).header().await.unwrap_err();
-    assert!(error.cause.contains("how long"), "{error}");
+    assert!(error.cause.contains("has no expiration time"), "{error}");
     let machine = Server::plain(|_| status(503)).await;
     let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &machine.url(""))]);
     let error = tokens("sdk {\n tenant_id = \"\"\n}", None, environment).header().await.unwrap_err();
@@ -209,7 +209,7 @@ async fn refusals_are_told_without_secrets() {
 }
 
 #[test]
-fn every_cloud_has_its_servers() {
+fn every_cloud_has_authority_and_scope() {
     for cloud in AzureCloud::ALL {
         let name = authority(*cloud).strip_prefix("https://login.").unwrap();
         assert!(!name.ends_with('/') && scope(*cloud).ends_with("//.default"), "{name}");

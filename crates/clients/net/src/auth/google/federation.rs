@@ -69,9 +69,12 @@ impl GoogleTokens {
         } else if let Some(url) = field(source, "url") {
             self.at_url(url, &source["headers"]).await?
         } else {
-            return Err("credential_source has neither file, url nor an environment_id of AWS; programs (executable) are not run"
-                .to_owned()
-                .into());
+            return Err(
+                "credential_source must have a file, a url or an AWS environment_id; running programs \
+                 (executable) is not supported"
+                    .to_owned()
+                    .into(),
+            );
         };
         let format = &source["format"];
         match field(format, "type") {
@@ -81,7 +84,7 @@ impl GoogleTokens {
                 let found: Value = serde_json::from_str(&text).unwrap_or_default();
                 Ok(Secret::new(
                     field(&found, name)
-                        .ok_or_else(|| format!("what credential_source names has no {name}"))?,
+                        .ok_or_else(|| format!("the content of credential_source has no field {name}"))?,
                 ))
             }
             Some(other) => Err(format!("credential_source has the unknown format {other:?}").into()),
@@ -99,7 +102,7 @@ impl GoogleTokens {
         let answer = ask(&self.client, WHO, request).await?;
         match answer.status.is_success() {
             true => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
-            false => Err(failed(WHO, format!("the URL of credential_source answers {}", answer.status))),
+            false => Err(failed(WHO, format!("the credential_source URL returned {}", answer.status))),
         }
     }
 
@@ -145,7 +148,7 @@ impl GoogleTokens {
             _ => None,
         };
         let missing = |what: &str, name: &str| {
-            failed(WHO, format!("the environment has no AWS {what}, and the file no {name}"))
+            failed(WHO, format!("no AWS {what} in the environment, and no {name} in the credentials file"))
         };
         let keys = match keys {
             Some(keys) => keys,

@@ -63,11 +63,9 @@ impl GoogleTokens {
             ));
         }
         let token = answer["accessToken"].as_str().and_then(|token| sensitive(&format!("Bearer {token}")));
-        let header =
-            token.ok_or_else(|| failed(WHO, "the answer for the service account has no accessToken"))?;
+        let header = token.ok_or_else(|| failed(WHO, "the impersonation response has no accessToken"))?;
         let expiry = answer["expireTime"].as_str().and_then(|at| at.parse::<Timestamp>().ok());
-        let expiry =
-            expiry.ok_or_else(|| failed(WHO, "the answer for the service account has no expireTime"))?;
+        let expiry = expiry.ok_or_else(|| failed(WHO, "the impersonation response has no expireTime"))?;
         let lifetime = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
         Ok(Token { header, lifetime: Some(lifetime) })
     }

@@ -49,7 +49,7 @@ fn form(asked: &Asked) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn a_service_account_signs_a_claim_that_its_key_verifies() {
+async fn service_account_signs_verifiable_assertion() {
     let server = Server::plain(granted).await;
     let folder = tempfile::tempdir().unwrap();
     let tokens = tokens(&file(&folder, &service_account(&server)), Environment::of([]));
@@ -77,7 +77,7 @@ async fn a_service_account_signs_a_claim_that_its_key_verifies() {
 }
 
 #[tokio::test]
-async fn default_credentials_are_a_named_file_then_gclouds_then_the_metadata_server() {
+async fn default_credentials_use_file_then_gcloud_then_metadata() {
     let server = Server::plain(granted).await;
     let user = json!({ "type": "authorized_user", "client_id": "c", "client_secret": "s", "refresh_token": "r",
         "quota_project_id": "of-file", "token_uri": server.url("/user") });
@@ -115,7 +115,7 @@ async fn default_credentials_are_a_named_file_then_gclouds_then_the_metadata_ser
 }
 
 #[tokio::test]
-async fn a_variable_names_the_project_that_pays() {
+async fn environment_sets_quota_project() {
     let server = Server::plain(granted).await;
     let variables = [
         ("GCE_METADATA_HOST", server.address.to_string()),
@@ -126,30 +126,33 @@ async fn a_variable_names_the_project_that_pays() {
 }
 
 #[tokio::test]
-async fn unusable_files_are_named_and_their_keys_not_told() {
+async fn invalid_file_errors_do_not_leak_keys() {
     let server = Server::plain(|_| status(400)).await;
     let folder = tempfile::tempdir().unwrap();
     for (change, error) in [
         (
             json!({ "type": "gdch_service_account" }),
-            "credentials of the type \"gdch_service_account\" are not supported",
+            "credentials of type \"gdch_service_account\" are not supported",
         ),
-        (json!({ "type": "authorized_user" }), "has no client_id"),
-        (json!({ "type": "external_account" }), "has no audience"),
+        (json!({ "type": "authorized_user" }), "missing field client_id"),
+        (json!({ "type": "external_account" }), "missing field audience"),
         (
             json!({ "type": "external_account", "audience": "a", "subject_token_type": "t", "credential_source": { "executable": {} } }),
             "programs",
         ),
-        (json!({ "type": "impersonated_service_account" }), "has no service_account_impersonation_url"),
+        (
+            json!({ "type": "impersonated_service_account" }),
+            "missing field service_account_impersonation_url",
+        ),
         (
             json!({ "type": "impersonated_service_account", "service_account_impersonation_url": "http://127.0.0.1:1" }),
-            "source_credentials: credentials of the type \"\" are not supported",
+            "source_credentials: credentials of type \"\" are not supported",
         ),
-        (json!({ "client_email": "" }), "has no client_email"),
-        (json!({ "private_key": "hunter2" }), "the private_key can't be used: it is no PEM private key"),
+        (json!({ "client_email": "" }), "missing field client_email"),
+        (json!({ "private_key": "hunter2" }), "cannot use the private_key: not a PEM private key"),
         (
             json!({ "private_key": "-----BEGIN PRIVATE KEY-----\naHVudGVyMg==\n-----END PRIVATE KEY-----\n" }),
-            "the private_key can't be used",
+            "cannot use the private_key",
         ),
         (json!({}), "cannot fetch token: 400 Bad Request"),
     ] {
@@ -165,7 +168,7 @@ async fn unusable_files_are_named_and_their_keys_not_told() {
     let path = folder.path().join("text");
     std::fs::write(&path, "hunter2").unwrap();
     let message = authorized(&tokens(path.to_str().unwrap(), Environment::of([]))).await.unwrap_err();
-    assert!(message.contains("is not JSON") && !message.contains("hunter2"), "{message}");
+    assert!(message.contains("invalid JSON") && !message.contains("hunter2"), "{message}");
 }
 
 /// Mocks Google's services and an AWS metadata service.
@@ -202,7 +205,7 @@ fn of(form: &[(String, String)], name: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn an_identity_of_another_provider_is_exchanged() {
+async fn exchanges_external_subject_token() {
     let server = Server::plain(federated).await;
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str, text: &str| {
@@ -247,7 +250,7 @@ async fn an_identity_of_another_provider_is_exchanged() {
 }
 
 #[tokio::test]
-async fn an_identity_of_aws_is_a_signed_request() {
+async fn aws_subject_token_is_signed_request() {
     let server = Server::plain(federated).await;
     let folder = tempfile::tempdir().unwrap();
     let source = json!({
@@ -293,7 +296,7 @@ async fn an_identity_of_aws_is_a_signed_request() {
 }
 
 #[tokio::test]
-async fn an_account_is_impersonated_by_a_user_or_a_foreign_identity() {
+async fn user_or_external_identity_impersonates_service_account() {
     let server = Server::plain(federated).await;
     let folder = tempfile::tempdir().unwrap();
     let user = json!({ "type": "authorized_user", "client_id": "c", "client_secret": "s", "refresh_token": "r", "token_uri": server.url("/user") });

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_always_spared() {
+    fn loopback_always_bypasses_proxy() {
         check(
             "",
             &["localhost", "LOCALHOST:9100", "127.0.0.1", "127.9.9.9:81", "::1", "::ffff:127.0.0.1"],
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn domains_mean_themselves_and_what_is_below() {
+    fn domain_matches_itself_and_subdomains() {
         check(
             "example.org",
             &["example.org", "a.example.org", "A.b.Example.ORG:8080"],
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_and_networks_mean_addresses_only() {
+    fn ip_and_cidr_rules_match_only_addresses() {
         check(
             "10.1.2.3",
             &["10.1.2.3", "10.1.2.3:9100", "::ffff:10.1.2.3"],
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_spares_everything_and_rubbish_nothing() {
+    fn wildcard_matches_all_and_invalid_entries_match_nothing() {
         check("10.0.0.1, *", &["example.org", "8.8.8.8", "fd00::1"], &[]);
         check(" , :80, 10.0.0.0/33, 10.0.0.0/x, [::1", &[], &["example.org", "10.0.0.1", "fd00::1"]);
         check(" a.example , b.example,", &["a.example", "b.example"], &["c.example"]);

@@ -38,8 +38,12 @@ where
     match (method, login) {
         (NO_AUTHENTICATION, _) => {}
         (USER_AND_PASSWORD, Some(login)) => authenticate(io, login).await?,
-        (0xff, _) => return Err("the SOCKS proxy accepts none of our authentication methods".to_owned()),
-        (other, _) => return Err(format!("the SOCKS proxy wants the authentication method {other}")),
+        (0xff, _) => {
+            return Err("the SOCKS proxy accepts none of the offered authentication methods".to_owned());
+        }
+        (other, _) => {
+            return Err(format!("the SOCKS proxy requires unsupported authentication method {other}"));
+        }
     }
     let mut request = vec![VERSION, CONNECT, 0];
     address(&mut request, host)?;
@@ -48,7 +52,7 @@ where
     let [version, reply, _, kind] = read(io).await?;
     is_version(version)?;
     if reply != 0 {
-        return Err(format!("the SOCKS proxy refuses: {}", meaning(reply)));
+        return Err(format!("the SOCKS proxy rejected the request: {}", meaning(reply)));
     }
     // Skip the bound address, which is not needed.
     match kind {
@@ -59,7 +63,7 @@ where
             let mut rest = vec![0; usize::from(len) + 2];
             io.read_exact(&mut rest).await.map_err(broken)?;
         }
-        other => return Err(format!("the SOCKS proxy answers with an unknown address type {other}")),
+        other => return Err(format!("the SOCKS proxy returned unknown address type {other}")),
     }
     Ok(())
 }
@@ -67,16 +71,18 @@ where
 async fn authenticate<I: AsyncRead + AsyncWrite + Unpin>(io: &mut I, login: &Login) -> Result<(), String> {
     let (user, password) = (login.user.as_bytes(), login.password.expose().as_bytes());
     let (Ok(user_len), Ok(password_len)) = (u8::try_from(user.len()), u8::try_from(password.len())) else {
-        return Err("user or password of the SOCKS proxy are longer than 255 bytes".to_owned());
+        return Err("the SOCKS proxy username or password is longer than 255 bytes".to_owned());
     };
     if user_len == 0 || password_len == 0 {
-        return Err("the SOCKS proxy wants user and password, and one of them is empty".to_owned());
+        return Err("the SOCKS proxy requires a username and password, but one of them is empty".to_owned());
     }
     send(io, &[&[LOGIN_VERSION, user_len], user, &[password_len], password].concat()).await?;
     match read(io).await? {
         [LOGIN_VERSION, 0] => Ok(()),
-        [LOGIN_VERSION, _] => Err("the SOCKS proxy refuses user and password".to_owned()),
-        [version, _] => Err(format!("the SOCKS proxy answers in version {version} of the login protocol")),
+        [LOGIN_VERSION, _] => Err("the SOCKS proxy rejected the username and password".to_owned()),
+        [version, _] => Err(format!(
+            "the SOCKS proxy responded with unsupported authentication protocol version {version}"
+        )),
     }
 }
 
@@ -91,8 +97,8 @@ fn address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
             request.extend_from_slice(&address.octets());
         }
         Err(_) => {
-            let len = u8::try_from(host.len())
-                .map_err(|_| "the host's name is longer than 255 bytes".to_owned())?;
+            let len =
+                u8::try_from(host.len()).map_err(|_| "the host name is longer than 255 bytes".to_owned())?;
             request.extend_from_slice(&[NAME, len]);
             request.extend_from_slice(host.as_bytes());
         }
@@ -104,7 +110,7 @@ fn is_version(version: u8) -> Result<(), String> {
     if version == VERSION {
         Ok(())
     } else {
-        Err(format!("the proxy does not speak SOCKS 5: its answer begins with {version}"))
+        Err(format!("the proxy does not support SOCKS 5: its response starts with byte {version}"))
     }
 }
 
@@ -112,7 +118,7 @@ fn is_version(version: u8) -> Result<(), String> {
 fn meaning(reply: u8) -> String {
     let known = match reply {
         1 => "general failure",
-        2 => "not allowed by its rules",
+        2 => "connection not allowed by ruleset",
         3 => "network unreachable",
         4 => "host unreachable",
         5 => "connection refused",
@@ -136,7 +142,7 @@ async fn read<I: AsyncRead + Unpin, const N: usize>(io: &mut I) -> Result<[u8; N
 }
 
 fn broken(error: std::io::Error) -> String {
-    format!("talking to the SOCKS proxy: {error}")
+    format!("failed to communicate with the SOCKS proxy: {error}")
 }
 
 #[cfg(test)]
@@ -161,7 +167,7 @@ mod tests {
     const GRANTED: [u8; 10] = [5, 0, 0, IP_V4, 0, 0, 0, 0, 0, 0];
 
     #[tokio::test]
-    async fn hosts_are_named_by_name_or_address() {
+    async fn encodes_host_as_name_or_address() {
         for (host, named) in [
             ("a.example", [&[NAME, 9][..], b"a.example"].concat()),
             ("10.0.0.1", vec![IP_V4, 10, 0, 0, 1]),
@@ -175,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_login_is_given_when_it_is_wanted() {
+    async fn sends_credentials_only_when_requested() {
         let (result, seen) =
             asked(&[&[5, 2, 1, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
         assert_eq!(result, Ok(()));
@@ -187,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_kind_of_bound_address_is_skipped() {
+    async fn skips_every_bound_address_type() {
         for bound in [&[IP_V6][..], &[NAME, 3, b'a', b'b', b'c']] {
             let rest = if bound[0] == IP_V6 { 18 } else { 2 };
             let answer = [&[5, 0, 5, 0, 0][..], bound, &vec![0; rest]].concat();
@@ -197,22 +203,22 @@ mod tests {
                     .await
                     .0
                     .unwrap_err()
-                    .contains("talking to the SOCKS proxy")
+                    .contains("failed to communicate with the SOCKS proxy")
             );
         }
     }
 
     #[tokio::test]
-    async fn refusals_are_told_without_secrets() {
+    async fn errors_do_not_leak_secrets() {
         for (answer, part) in [
-            (&[5, 0xff][..], "none of our authentication methods"),
+            (&[5, 0xff][..], "none of the offered authentication methods"),
             (&[5, 1], "authentication method 1"),
-            (&[5, 2, 1, 1], "refuses user and password"),
+            (&[5, 2, 1, 1], "rejected the username and password"),
             (&[5, 2, 9, 0], "version 9"),
-            (&[5, 0, 5, 5, 0, 1], "refuses: connection refused"),
+            (&[5, 0, 5, 5, 0, 1], "rejected the request: connection refused"),
             (&[5, 0, 5, 99, 0, 1], "unknown code 99"),
             (&[5, 0, 5, 0, 0, 9], "unknown address type 9"),
-            (b"HTTP/1.1 400", "does not speak SOCKS 5"),
+            (b"HTTP/1.1 400", "does not support SOCKS 5"),
         ] {
             let error = asked(answer, Some(("me", "hunter2")), "h").await.0.unwrap_err();
             assert!(error.contains(part) && !error.contains("hunter2"), "{error}");

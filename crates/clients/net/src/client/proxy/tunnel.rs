@@ -47,7 +47,7 @@ where
         return Ok(());
     }
     Err(format!(
-        "no tunnel: {}",
+        "CONNECT request failed: {}",
         head.lines().next().unwrap_or_default().chars().take(100).collect::<String>()
     ))
 }
@@ -58,9 +58,9 @@ async fn head<I: AsyncRead + Unpin>(io: &mut I) -> Result<String, String> {
     let mut head = Vec::with_capacity(256);
     while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
         if head.len() >= MAX_HEAD {
-            return Err(format!("the proxy's answer is longer than {MAX_HEAD} bytes"));
+            return Err(format!("the proxy response head is longer than {MAX_HEAD} bytes"));
         }
-        head.push(io.read_u8().await.map_err(|error| format!("reading the proxy's answer: {error}"))?);
+        head.push(io.read_u8().await.map_err(|error| format!("failed to read the proxy response: {error}"))?);
     }
     Ok(String::from_utf8_lossy(&head).into_owned())
 }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn credentials_of_the_url_go_before_those_of_the_headers() {
+    async fn url_credentials_override_configured_header() {
         let given = HeaderMap::from_iter([
             (PROXY_AUTHORIZATION, "given".parse().unwrap()),
             (USER_AGENT, "me".parse().unwrap()),
@@ -104,14 +104,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn refusals_and_other_answers_are_told_apart() {
+    async fn reports_rejections_and_invalid_responses() {
         for (answer, error) in [
             (
                 &b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"[..],
-                "no tunnel: HTTP/1.1 407 Proxy Authentication Required",
+                "CONNECT request failed: HTTP/1.1 407 Proxy Authentication Required",
             ),
-            (b"SSH-2.0-x\r\n\r\n", "no tunnel: SSH-2.0-x"),
-            (&b"x".repeat(MAX_HEAD + 1), "the proxy's answer is longer than 8192 bytes"),
+            (b"SSH-2.0-x\r\n\r\n", "CONNECT request failed: SSH-2.0-x"),
+            (&b"x".repeat(MAX_HEAD + 1), "the proxy response head is longer than 8192 bytes"),
         ] {
             assert_eq!(
                 asked(answer, "http://u:hunter2@proxy", &HeaderMap::new()).await.0,

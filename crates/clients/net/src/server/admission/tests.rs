@@ -26,7 +26,7 @@ async fn serve(acceptor: &mut Acceptor, max_connections: usize) -> (TcpStream, A
 }
 
 #[test]
-fn listeners_leave_a_reserve_of_descriptors() {
+fn listeners_reserve_file_descriptors() {
     for (descriptors, admin, components) in [(128, 32, 48), (1024, 256, 512), (65_536, 4096, 45_056)] {
         assert_eq!((admin_share(descriptors), component_share(descriptors)), (admin, components));
     }
@@ -35,7 +35,7 @@ fn listeners_leave_a_reserve_of_descriptors() {
 }
 
 #[tokio::test]
-async fn a_new_connection_evicts_an_idle_one_of_another_listener() {
+async fn new_connection_evicts_idle_one_of_another_listener() {
     let budget = Budget::new(|| 2);
     let (mut first, mut second) = (acceptor(&budget).await, acceptor(&budget).await);
     let (_busy_client, busy) = serve(&mut first, UNLIMITED).await;
@@ -48,7 +48,7 @@ async fn a_new_connection_evicts_an_idle_one_of_another_listener() {
 }
 
 #[tokio::test]
-async fn a_full_listener_evicts_only_its_own_connections() {
+async fn full_listener_evicts_only_its_own_connections() {
     let budget = Budget::new(|| 10);
     let (mut first, mut second) = (acceptor(&budget).await, acceptor(&budget).await);
     let (_other_client, other) = serve(&mut first, 1).await;
@@ -58,7 +58,7 @@ async fn a_full_listener_evicts_only_its_own_connections() {
 }
 
 #[tokio::test]
-async fn a_new_connection_waits_while_none_is_idle_and_loses_nothing() {
+async fn new_connection_waits_without_data_loss_if_none_is_idle() {
     let budget = Budget::new(|| 1);
     let mut acceptor = acceptor(&budget).await;
     let _first_client = connect(&acceptor).await;
@@ -77,7 +77,7 @@ async fn a_new_connection_waits_while_none_is_idle_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn idle_connections_do_not_lock_out_an_http_sender() {
+async fn idle_connections_do_not_block_http_sender() {
     use crate::server::accept::{Accepting, Settings};
     use crate::server::running::Phase;
     use crate::server::{Answer, Reply, RequestBody, ServerConfig, ServerMetrics};

@@ -11,7 +11,7 @@ fn indexed(front_batches: usize, now: Instant) -> Queue<Rows> {
 }
 
 #[test]
-fn a_held_source_waits_while_others_pass() {
+fn held_source_does_not_block_other_sources() {
     let mut queue = memory(10);
     let source = Source::new(1);
     let now = Instant::now();
@@ -19,9 +19,9 @@ fn a_held_source_waits_while_others_pass() {
     assert_eq!(queue.enqueue(source.batch(7, 1), now).unwrap(), Wake::default());
     queue.enqueue(source.batch(8, 2), now).unwrap();
     assert_eq!((lane(&mut queue, 0), queue.usage().held_rows), (vec![2], 1));
-    assert!(queue.is_acknowledged(7), "of what came before");
+    assert!(queue.is_acknowledged(7), "no data predates the pause");
     queue.pause(7);
-    assert!(!queue.is_acknowledged(7), "others wait for it now");
+    assert!(!queue.is_acknowledged(7), "a repeated pause covers the held data");
     queue.resume(7);
     queue.enqueue(source.batch(7, 3), now).unwrap();
     assert_eq!((lane(&mut queue, 0), queue.usage().held_rows), (vec![2, 1, 3], 0));
@@ -30,7 +30,7 @@ fn a_held_source_waits_while_others_pass() {
 }
 
 #[test]
-fn what_is_held_counts_against_the_limit() {
+fn held_data_counts_against_memory_limit() {
     let mut queue = memory(2);
     let source = Source::new(10);
     let now = Instant::now();
@@ -41,7 +41,7 @@ fn what_is_held_counts_against_the_limit() {
 }
 
 #[test]
-fn what_is_held_is_written_in_time_and_what_does_not_fit_goes_over_the_disk_in_order() {
+fn held_data_spills_to_disk_and_keeps_order() {
     let now = Instant::now();
     let mut queue = with_disk(2, now);
     let source = Source::new(10);
@@ -49,11 +49,11 @@ fn what_is_held_is_written_in_time_and_what_does_not_fit_goes_over_the_disk_in_o
     for at in 1..=4 {
         queue.enqueue(source.batch(7, at), now).unwrap();
     }
-    assert_eq!(queue.usage().held_rows, 20, "two are kept, two are in the back");
+    assert_eq!(queue.usage().held_rows, 20, "two batches are held and two are in the back");
     let mut record = 0;
     assert_eq!(stamps(&write(&mut queue, now, &mut record)), [1, 2, 3, 4]);
     queue.settle(true, now);
-    assert!(queue.room() > 0, "what is held does not keep others from being read");
+    assert!(queue.room() > 0, "held data does not block disk reads");
     queue.feed(vec![(3, source.batch(7, 3)), (4, source.batch(7, 4))], now);
     queue.settle(false, now);
     assert!(lane(&mut queue, 0).is_empty());
@@ -61,12 +61,12 @@ fn what_is_held_is_written_in_time_and_what_does_not_fit_goes_over_the_disk_in_o
     assert_eq!(lane(&mut queue, 0), [1, 2, 3, 4]);
     queue.peek(0, 3);
     queue.complete(0, 4, 0, now);
-    assert_eq!(queue.take_acknowledged(), [1, 2, 3, 4], "each with its record");
+    assert_eq!(queue.take_acknowledged(), [1, 2, 3, 4], "every batch keeps its record");
     assert!(queue.is_empty() && queue.is_acknowledged(7));
 }
 
 #[test]
-fn what_is_let_go_while_it_is_being_written_keeps_its_record() {
+fn batch_released_during_write_keeps_its_record() {
     let now = Instant::now();
     let mut queue = with_disk(10, now);
     let source = Source::new(10);
@@ -80,7 +80,7 @@ fn what_is_let_go_while_it_is_being_written_keeps_its_record() {
         (item, record)
     }));
     queue.settle(false, now);
-    assert!(queue.take_acknowledged().is_empty(), "nobody has acknowledged anything");
+    assert!(queue.take_acknowledged().is_empty(), "no batch has been acknowledged yet");
     assert_eq!(lane(&mut queue, 0), [2, 1]);
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
@@ -88,7 +88,7 @@ fn what_is_let_go_while_it_is_being_written_keeps_its_record() {
 }
 
 #[test]
-fn a_backlog_of_one_source_says_nothing_of_another() {
+fn backlog_of_one_source_does_not_affect_another() {
     let now = Instant::now();
     let mut queue = indexed(1, now);
     let source = Source::new(10);
@@ -99,20 +99,20 @@ fn a_backlog_of_one_source_says_nothing_of_another() {
     queue.settle(true, now);
     assert!(!queue.is_acknowledged(1) && queue.is_acknowledged(2));
     let mut inheriting = Queue::<Rows>::new(limits(1, 100, true), 1, 100);
-    assert!(!inheriting.is_acknowledged(2), "what is on disk from before is not known");
+    assert!(!inheriting.is_acknowledged(2), "the existing log has not been indexed");
     inheriting.settle(false, now);
     assert!(inheriting.is_acknowledged(2));
 }
 
 #[test]
-fn a_source_is_held_for_a_minute_in_which_the_receiver_works() {
+fn pause_expires_after_one_minute_without_failures() {
     let mut queue = memory(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.note_failing();
-    assert_eq!(queue.age_pauses(10 * MAX_PAUSE).0, 0, "the other node can't send either");
+    assert_eq!(queue.age_pauses(10 * MAX_PAUSE).0, 0, "pauses do not age while requests fail");
     queue.enqueue(source.batch(8, 2), now).unwrap();
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
@@ -122,7 +122,7 @@ fn a_source_is_held_for_a_minute_in_which_the_receiver_works() {
 }
 
 #[test]
-fn what_this_node_had_before_the_hold_is_not_held() {
+fn data_queued_before_pause_is_not_held() {
     let now = Instant::now();
     let mut queue = indexed(1, now);
     let source = Source::new(10);
@@ -138,19 +138,19 @@ fn what_this_node_had_before_the_hold_is_not_held() {
     queue.complete(0, 1, 0, now);
     queue.feed(vec![(2, source.batch(7, 2)), (3, source.batch(7, 3))], now);
     queue.settle(false, now);
-    assert_eq!(lane(&mut queue, 0), [2, 3], "the other node waits for them");
+    assert_eq!(lane(&mut queue, 0), [2, 3], "the other node waits for these batches");
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
     assert!(
         queue.is_acknowledged(7) && queue.usage().held_rows == 10,
-        "they have gone, and what is held is newer"
+        "the older batches are delivered and only newer data is held"
     );
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [4]);
 }
 
 #[test]
-fn what_a_leaver_gives_goes_before_what_is_held_in_the_order_of_its_times() {
+fn adopted_batches_precede_held_batches_in_time_order() {
     let mut queue = memory(10);
     let source = Source::new(1);
     let now = Instant::now();
@@ -159,15 +159,19 @@ fn what_a_leaver_gives_goes_before_what_is_held_in_the_order_of_its_times() {
     queue.enqueue(source.batch(7, 10), now).unwrap();
     queue.adopt(vec![source.batch(7, 4), source.batch(8, 2)], now).unwrap();
     queue.adopt(vec![source.batch(7, 2), source.batch(7, 3)], now).unwrap();
-    assert_eq!(lane(&mut queue, 0), [1, 2], "another node may have what goes between");
+    assert_eq!(lane(&mut queue, 0), [1, 2], "another node may have batches in between");
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [1, 2, 2, 3, 4, 10]);
     queue.adopt(vec![source.batch(9, 5)], now).unwrap();
-    assert_eq!(lane(&mut queue, 0), [1, 2, 2, 3, 4, 10, 5], "a source that nobody holds back");
+    assert_eq!(
+        lane(&mut queue, 0),
+        [1, 2, 2, 3, 4, 10, 5],
+        "a source without a hold is released immediately"
+    );
 }
 
 #[test]
-fn what_is_held_waits_for_what_was_adopted_and_is_on_disk() {
+fn held_data_waits_for_adopted_data_on_disk() {
     let now = Instant::now();
     let mut queue = with_disk(2, now);
     let source = Source::new(10);
@@ -179,9 +183,9 @@ fn what_is_held_waits_for_what_was_adopted_and_is_on_disk() {
     let mut record = 0;
     assert_eq!(stamps(&write(&mut queue, now, &mut record)), [0, 10, 1, 2, 11]);
     queue.settle(true, now);
-    assert!(!queue.is_acknowledged(7), "some is on disk");
+    assert!(!queue.is_acknowledged(7), "some batches are still on disk");
     queue.resume(7);
-    assert_eq!(lane(&mut queue, 0), [0], "the rest is behind what is on disk");
+    assert_eq!(lane(&mut queue, 0), [0], "the remaining batches wait for older data on disk");
     assert!(!queue.is_acknowledged(7));
     queue.feed(vec![(3, source.batch(7, 1))], now);
     queue.settle(true, now);
@@ -196,7 +200,7 @@ fn what_is_held_waits_for_what_was_adopted_and_is_on_disk() {
 }
 
 #[test]
-fn adopted_records_that_are_lost_are_not_waited_for() {
+fn lost_adopted_records_do_not_block_held_data() {
     let now = Instant::now();
     let mut queue = with_disk(1, now);
     let source = Source::new(10);
@@ -212,7 +216,7 @@ fn adopted_records_that_are_lost_are_not_waited_for() {
 }
 
 #[test]
-fn all_of_a_gift_is_taken_or_nothing_and_a_closed_queue_takes_none() {
+fn adoption_is_atomic_and_fails_after_close() {
     let mut queue = memory(3);
     let source = Source::new(10);
     let now = Instant::now();
@@ -227,7 +231,7 @@ fn all_of_a_gift_is_taken_or_nothing_and_a_closed_queue_takes_none() {
 }
 
 #[test]
-fn a_queue_that_is_given_away_keeps_what_is_held_and_is_empty_without_it() {
+fn close_holding_keeps_held_data_and_drains_the_rest() {
     let now = Instant::now();
     let mut queue = with_disk(10, now);
     let source = Source::new(10);
@@ -238,7 +242,11 @@ fn a_queue_that_is_given_away_keeps_what_is_held_and_is_empty_without_it() {
     assert_eq!(lane(&mut queue, 0), [2]);
     queue.peek(0, 0);
     assert!(queue.complete(0, 1, 0, now).idle);
-    assert_eq!(stamps(&queue.begin_write(now, true, usize::MAX)), [1], "it is written for whoever gets it");
+    assert_eq!(
+        stamps(&queue.begin_write(now, true, usize::MAX)),
+        [1],
+        "held data is written to disk for the successor"
+    );
     queue.close();
     assert_eq!(lane(&mut queue, 0), [1]);
 }
@@ -251,7 +259,7 @@ fn clustered(total_batches: usize, now: Instant) -> Queue<Rows> {
 }
 
 #[test]
-fn a_report_that_predates_the_hold_releases_nothing() {
+fn report_that_predates_hold_releases_nothing() {
     let now = Instant::now();
     let mut queue = clustered(100, now);
     queue.pause(7);
@@ -269,7 +277,7 @@ fn a_report_that_predates_the_hold_releases_nothing() {
 }
 
 #[test]
-fn held_payloads_that_fill_the_memory_do_not_wait_for_their_own_log() {
+fn held_payloads_are_released_when_they_fill_memory() {
     let now = Instant::now();
     let (mut queue, source) = (clustered(4, now), Source::new(10));
     let mut index = DiskIndex::default();

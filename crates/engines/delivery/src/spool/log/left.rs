@@ -67,7 +67,7 @@ impl<P: Payload> Log<P> {
         let read = self.read_some(max_bytes, losses, wanted);
         losses.damage[reported..].iter().for_each(|damage| damage.log(&Span::current(), None, P::ROWS));
         if let Some(error) = &self.read_error {
-            warn!(%error, "cannot read the disk queue; the remaining data stays on disk");
+            warn!(%error, "failed to read the disk queue; the remaining data stays on disk");
         }
         read
     }

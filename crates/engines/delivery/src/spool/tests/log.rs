@@ -55,7 +55,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
-fn a_read_error_is_retried_and_deletes_nothing() {
+fn read_error_is_retried_and_deletes_nothing() {
     for error in ERRORS {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
         let mut log = filled(&disk, 25);
@@ -71,7 +71,7 @@ fn a_read_error_is_retried_and_deletes_nothing() {
 }
 
 #[test]
-fn a_flipped_bit_costs_one_record_and_is_reported_with_its_rows() {
+fn flipped_bit_loses_one_record_and_reports_its_rows() {
     for at in (0..15 * RECORD).step_by(7) {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
         drop(filled(&disk, 15));
@@ -86,7 +86,7 @@ fn a_flipped_bit_costs_one_record_and_is_reported_with_its_rows() {
 }
 
 #[test]
-fn a_truncated_or_zeroed_end_is_reported_with_its_rows() {
+fn truncated_or_zeroed_tail_reports_lost_rows() {
     for len in (0..5 * RECORD).step_by(RECORD / 2) {
         for (zeroed, restart) in [(false, false), (false, true), (true, false), (true, true)] {
             let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
@@ -108,7 +108,7 @@ fn a_truncated_or_zeroed_end_is_reported_with_its_rows() {
 }
 
 #[test]
-fn without_a_checkpoint_the_loss_is_reported_as_unknown() {
+fn loss_is_unknown_without_checkpoint() {
     for record in [2, 4] {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
         drop(filled(&disk, 5));
@@ -140,7 +140,7 @@ fn corruption_of_delivered_records_is_not_a_loss() {
 }
 
 #[test]
-fn a_deleted_segment_costs_only_its_own_rows() {
+fn deleted_segment_loses_only_its_own_rows() {
     for (segment, verify) in (0..3_i64).flat_map(|segment| [(segment, false), (segment, true)]) {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
         let mut log = filled(&disk, 30);
@@ -158,7 +158,7 @@ fn a_deleted_segment_costs_only_its_own_rows() {
 }
 
 #[test]
-fn the_remains_of_a_failed_write_do_not_hide_later_records() {
+fn partial_write_does_not_hide_later_records() {
     for operations in 0..8 {
         let disk = FaultyDisk::new(0);
         let mut log = filled(&disk, 1);
@@ -173,7 +173,7 @@ fn the_remains_of_a_failed_write_do_not_hide_later_records() {
 }
 
 #[test]
-fn batches_that_only_together_exceed_the_quota_are_not_dropped() {
+fn write_exceeding_quota_is_split_instead_of_dropped() {
     let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
     let mut log = open(&disk);
     assert_eq!(log.append_some(&[(&payload(1), false); 100], &mut losses).unwrap(), (0, 50));
@@ -200,7 +200,7 @@ fn workload(disk: &FaultyDisk, pending: &mut BTreeSet<i64>) -> io::Result<()> {
 }
 
 #[test]
-fn a_crash_at_any_file_operation_loses_no_stored_record() {
+fn crash_at_any_file_operation_loses_no_stored_record() {
     for operations in 0.. {
         let (disk, mut pending, mut losses) = (FaultyDisk::new(1), BTreeSet::new(), Losses::default());
         disk.set(Fault::CrashAfter(operations));

@@ -50,7 +50,7 @@ async fn recovery_is_retried_until_descriptors_are_available() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_error_shows_in_the_status_until_a_retry_succeeds() {
+async fn read_error_stays_in_status_until_retry_succeeds() {
     let (disk, quota) = with_backlog().await;
     let process = Process::start(&disk, &quota);
     process.accept(20..25); // in a second segment, which is not open for reading yet
@@ -70,7 +70,7 @@ async fn a_read_error_shows_in_the_status_until_a_retry_succeeds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shutdown_retries_a_failed_write() {
+async fn shutdown_retries_failed_write() {
     let (disk, quota) = disk(0, LARGE);
     let process = Process::start(&disk, &quota);
     sleep(SECOND).await;
@@ -85,7 +85,7 @@ async fn a_shutdown_retries_a_failed_write() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_truncated_queue_is_logged_counted_and_shown_in_the_status() {
+async fn truncated_queue_is_logged_counted_and_reported_in_status() {
     let logged = Logged::capture();
     let (disk, quota) = with_backlog().await;
     let file = disk.segments().remove(0);
@@ -99,7 +99,7 @@ async fn a_truncated_queue_is_logged_counted_and_shown_in_the_status() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn deleted_storage_is_recreated_and_data_in_memory_is_written_again() {
+async fn deleted_storage_is_recreated_and_rewritten_from_memory() {
     // The deletion is detected by the next write, by the periodic check, or by the shutdown.
     for (more, wait) in [(3, SECOND), (0, VERIFY_INTERVAL + SECOND), (0, Duration::ZERO)] {
         let logged = Logged::capture();
@@ -121,7 +121,7 @@ async fn deleted_storage_is_recreated_and_data_in_memory_is_written_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_spool_frees_its_space_for_another_log_of_the_quota() {
+async fn idle_spool_frees_space_for_another_log_of_its_quota() {
     let ((first, quota), second) = (disk(0, 256 << 10), FaultyDisk::new(0));
     let (idle, busy) = (Process::start(&first, &quota), Process::start(&second, &quota));
     let mut accepted = 0;
@@ -249,7 +249,7 @@ async fn io_errors_and_short_writes_lose_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crashes_lose_only_what_was_not_written_yet() {
+async fn crashes_lose_only_unwritten_rows() {
     assert!(histories(Mix { crashes: true, ..Mix::default() }).await > 0);
 }
 

@@ -43,7 +43,7 @@ fn hole_runs(text: &[Symbol]) -> Vec<(usize, usize)> {
 fn check_block(text: &[Symbol], mut block: Block) -> usize {
     let runs = hole_runs(text);
     let lens = |runs: &[(usize, usize)]| runs.iter().map(|(_, len)| *len).collect::<Vec<_>>();
-    assert_eq!(lens(&block.holes), lens(&runs), "every hole is in a literal, whole");
+    assert_eq!(lens(&block.holes), lens(&runs), "every hole is entirely within one literal");
     for (&(start, len), (from, _)) in block.holes.iter().zip(runs) {
         (0..len).for_each(|i| block.elements[start + i] = hole(from + i));
     }
@@ -66,7 +66,7 @@ fn symbols(text: &str) -> Vec<Symbol> {
 }
 
 #[test]
-fn text_that_repeats_shrinks_and_comes_back() {
+fn repetitive_text_compresses_and_round_trips() {
     assert!(check(&symbols(&"node_cpu_seconds_total ".repeat(40))) < 100);
     assert_eq!(check(&[]), 0);
     check(&symbols("a"));
@@ -74,7 +74,7 @@ fn text_that_repeats_shrinks_and_comes_back() {
 }
 
 #[test]
-fn literals_of_every_length_form_come_back() {
+fn literals_of_every_length_form_round_trip() {
     for len in [59, 60, 61, 62, 255, 256, 257, 65_535, 65_536, 65_537, 70_000] {
         // Stamps with a running index never repeat within four symbols at a distance below 256.
         let text: Vec<Symbol> = (0..len)
@@ -85,7 +85,7 @@ fn literals_of_every_length_form_come_back() {
 }
 
 #[test]
-fn copies_of_every_length_and_distance_come_back() {
+fn copies_of_every_length_and_distance_round_trip() {
     for distance in [8, 100, 2047, 2048, 2049, 65_535, 65_536, 70_000] {
         for len in [4, 5, 11, 12, 63, 64, 65, 67, 68, 128, 129, 200] {
             let mut text: Vec<Symbol> = (0..len).map(|i| Symbol::stamp((i % 250) as u8)).collect();
@@ -97,13 +97,13 @@ fn copies_of_every_length_and_distance_come_back() {
 }
 
 #[test]
-fn nothing_is_copied_from_a_hole_even_where_bytes_are_the_same() {
+fn holes_are_never_copied() {
     let run = [Symbol::byte(1), Symbol::HOLE, Symbol::HOLE, Symbol::byte(2), Symbol::byte(3)];
     check(&run.repeat(50));
 }
 
 #[test]
-fn numbers_are_copied_whole_and_only_where_they_are_the_same() {
+fn numbers_are_copied_whole_and_only_when_equal() {
     let series = |number: u16| {
         [symbols("\x0a\x08"), Symbol::number(7).to_vec(), Symbol::number(number).to_vec(), symbols("end")]
             .concat()
@@ -156,7 +156,7 @@ fn opened(text: &[Symbol], places: &[(usize, usize)]) -> (Vec<Opened>, Vec<Symbo
 }
 
 #[test]
-fn a_byte_that_is_opened_is_no_more_copied_from_or_to() {
+fn opened_bytes_are_excluded_from_copies() {
     let text = symbols(&"value 12345678 stamp ".repeat(30));
     for row in [0, 1, 17, 29] {
         let (all, after) = opened(&text, &[(21 * row + 6, 8)]);
@@ -167,19 +167,19 @@ fn a_byte_that_is_opened_is_no_more_copied_from_or_to() {
 }
 
 #[test]
-fn opening_nothing_changes_nothing() {
+fn opening_no_ranges_leaves_block_unchanged() {
     let block = compress(&symbols(&"value 12345678 stamp ".repeat(30)));
     assert_eq!(open(&block, &[]), block);
 }
 
 proptest! {
     #[test]
-    fn any_text_comes_back(text in any_text()) {
+    fn arbitrary_text_round_trips(text in any_text()) {
         check(&text);
     }
 
     #[test]
-    fn any_bytes_can_be_opened_one_after_the_other(
+    fn arbitrary_ranges_can_be_opened_repeatedly(
         text in any_text(),
         first in prop::collection::vec((0_usize..4000, 1_usize..9), 0..12),
         second in prop::collection::vec((0_usize..4000, 1_usize..9), 0..12),

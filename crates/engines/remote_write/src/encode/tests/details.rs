@@ -90,7 +90,7 @@ fn details(histograms: &[u32], exemplars: &[u32]) -> Details {
 }
 
 #[test]
-fn histograms_and_exemplars_arrive_beside_samples_that_are_sent_by_template() {
+fn histograms_and_exemplars_are_sent_with_templated_samples() {
     let layout = node_like(600);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     for scrape in 0..5 {
@@ -109,7 +109,7 @@ fn histograms_and_exemplars_arrive_beside_samples_that_are_sent_by_template() {
 }
 
 #[test]
-fn a_row_with_a_histogram_is_no_sample_even_if_histograms_are_not_sent() {
+fn histogram_row_is_never_sent_as_a_sample() {
     let layout = node_like(20);
     let encoder = Encoder::new(
         Labels::empty(),
@@ -131,7 +131,7 @@ fn a_row_with_a_histogram_is_no_sample_even_if_histograms_are_not_sent() {
 }
 
 #[test]
-fn histograms_with_custom_buckets_are_counted_and_not_sent() {
+fn custom_bucket_histograms_are_counted_and_not_sent() {
     let layout = node_like(20);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     let mut details = details(&[3, 5], &[3]);
@@ -143,7 +143,7 @@ fn histograms_with_custom_buckets_are_counted_and_not_sent() {
 }
 
 #[test]
-fn a_series_that_becomes_a_histogram_and_back_is_sent_as_what_it_is() {
+fn series_can_switch_between_sample_and_histogram() {
     let layout = node_like(40);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     for scrape in 0..120 {
@@ -157,11 +157,11 @@ fn a_series_that_becomes_a_histogram_and_back_is_sent_as_what_it_is() {
             "scrape {scrape}"
         );
     }
-    assert_eq!(encoder.template_usage().built, 3, "for each of the three times");
+    assert_eq!(encoder.template_usage().built, 3, "one template for each of the three phases");
 }
 
 #[test]
-fn details_that_are_old_or_dropped_are_counted_by_kind() {
+fn old_and_dropped_details_are_counted_by_kind() {
     let layout = node_like(16);
     let keep: Relabel = Arc::new(|labels| labels.get("mode") != Some("m1"));
     let encoder = Encoder::new(Labels::empty(), Some(keep), ALL, Message::V1, 2000);
@@ -180,7 +180,7 @@ fn details_that_are_old_or_dropped_are_counted_by_kind() {
 }
 
 #[test]
-fn details_count_against_the_size_of_requests() {
+fn details_count_toward_request_size() {
     let layout = node_like(100);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 150);
     let rows: Vec<u32> = (0..100).collect();
@@ -197,7 +197,7 @@ fn details_count_against_the_size_of_requests() {
 }
 
 #[test]
-fn details_too_large_for_one_request_are_spread_over_several() {
+fn oversized_details_are_split_across_requests() {
     let layout = node_like(30);
     let encoder =
         Encoder { max_plain: 16 << 10, ..Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000) };
@@ -223,7 +223,7 @@ fn details_too_large_for_one_request_are_spread_over_several() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn details_arrive_whatever_they_do(
+    fn arbitrary_details_round_trip(
         rows in 10_u32..40,
         scrapes in prop::collection::vec((prop::collection::btree_set(0_u32..3, 0..3), prop::collection::vec(0_u32..10, 0..5), 0_i64..3), 1..40),
         max_samples in 1_usize..60,
@@ -249,7 +249,7 @@ proptest! {
 }
 
 #[test]
-fn an_exemplar_only_batch_is_sent_without_samples() {
+fn exemplar_only_batch_is_sent_without_samples() {
     let layout = node_like(3);
     let exemplars = (0..3).map(|row| (row, exemplar(f64::from(row), None))).collect();
     let batch = Batch::exemplars_only(1, layout, NOW, exemplars);

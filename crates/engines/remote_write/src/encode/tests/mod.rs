@@ -29,9 +29,9 @@ fn samples_of(request: WriteRequest) -> Vec<Seen> {
 
 /// Decodes the request, and converts version 2 to the equivalent version 1 request.
 fn read(message: Message, body: &[u8]) -> WriteRequest {
-    let plain = snap::raw::Decoder::new().decompress_vec(body).expect("a snappy block");
+    let plain = snap::raw::Decoder::new().decompress_vec(body).expect("valid snappy block");
     match message {
-        Message::V1 => WriteRequest::decode(&plain[..]).expect("a write request"),
+        Message::V1 => WriteRequest::decode(&plain[..]).expect("valid write request"),
         Message::V2 => v2::read(&plain),
     }
 }
@@ -119,7 +119,7 @@ fn values(layout: &Layout, seed: f64) -> Vec<f64> {
 const NOW: i64 = 1_763_637_480_123;
 
 #[test]
-fn a_scrape_that_comes_again_goes_out_the_same_by_template_as_without() {
+fn repeated_scrape_encodes_identically_with_template() {
     let layout = node_like(1000);
     let encoder = plain(2000);
     for scrape in 0..4 {
@@ -137,13 +137,13 @@ fn a_scrape_that_comes_again_goes_out_the_same_by_template_as_without() {
         assert_eq!(
             encoder.template_usage().built,
             if scrape == 0 { 0 } else { 2 },
-            "made for both chunks at the second sight"
+            "both chunks get a template on their second send"
         );
     }
 }
 
 #[test]
-fn a_template_serves_every_timestamp_and_others_are_encoded_without() {
+fn out_of_range_timestamps_are_encoded_without_template() {
     let layout = node_like(20);
     let encoder = plain(2000);
     let timestamps =
@@ -160,7 +160,7 @@ fn a_template_serves_every_timestamp_and_others_are_encoded_without() {
 }
 
 #[test]
-fn requests_are_cut_between_fragments_and_nothing_is_lost_or_sent_twice() {
+fn requests_split_between_fragments_without_loss_or_duplicates() {
     let layout = node_like(600);
     for max_samples in [1, 7, 100, 511, 512, 513, 1024] {
         let encoder = plain(max_samples);
@@ -183,7 +183,7 @@ fn requests_are_cut_between_fragments_and_nothing_is_lost_or_sent_twice() {
 }
 
 #[test]
-fn dropped_series_and_old_samples_are_counted_apart() {
+fn dropped_series_and_old_samples_are_counted_separately() {
     let layout = node_like(600);
     let keep_some: Relabel = Arc::new(|labels| labels.get("mode") == Some("m1"));
     let encoder = Encoder::new(Labels::empty(), Some(keep_some), Content::default(), Message::V1, 2000);
@@ -239,7 +239,7 @@ fn bytes_of(encoder: &Encoder, layout: &Arc<Layout>, values: Vec<f64>) -> usize 
 }
 
 #[test]
-fn values_that_stay_the_same_take_no_room() {
+fn constant_values_take_no_space() {
     let layout = node_like(500);
     let (constant, changing) = (plain(2000), plain(2000));
     for scrape in 0..3 {
@@ -254,7 +254,7 @@ fn values_that_stay_the_same_take_no_room() {
 }
 
 #[test]
-fn a_value_that_was_constant_may_change_and_change_back() {
+fn constant_value_can_change_and_revert() {
     let layout = node_like(300);
     let encoder = plain(2000);
     let change = |row: usize, to: f64| {
@@ -275,12 +275,12 @@ fn a_value_that_was_constant_may_change_and_change_back() {
     });
     let usage = send(&encoder, &layout, columns);
     let widened_at: Vec<usize> = (1..40).filter(|&at| usage[at].widened > usage[at - 1].widened).collect();
-    assert_eq!(widened_at, [10, 11, 20, 21], "once for each of them; row 120 has its place at 30");
+    assert_eq!(widened_at, [10, 11, 20, 21], "one widening per row; row 120 already has a hole at scrape 30");
     assert!(usage.iter().all(|usage| usage.built <= 1));
 }
 
 #[test]
-fn a_target_that_restarts_gets_a_new_template_and_one_that_is_away_keeps_it() {
+fn template_is_rebuilt_on_restart_and_kept_while_stale() {
     let layout = node_like(300);
     let encoder = plain(2000);
     let columns = (0..80).map(|scrape| match scrape {
@@ -293,14 +293,14 @@ fn a_target_that_restarts_gets_a_new_template_and_one_that_is_away_keeps_it() {
     assert_eq!(
         built[1..26],
         [1; 25],
-        "made once, kept while the target is away, and given up when all values change"
+        "built once, kept while the target is down, and discarded when all values change"
     );
     assert_eq!(built[26..], [2; 54]);
     assert_eq!(usage[79].widened, 0);
 }
 
 #[test]
-fn what_stopped_changing_becomes_constant_again_after_many_sends() {
+fn unchanged_values_become_constant_again_after_review() {
     let layout = node_like(300);
     let encoder = plain(2000);
     let usage = send(&encoder, &layout, (0..80).map(|scrape| half_constant(&layout, scrape.min(20))));
@@ -313,7 +313,7 @@ fn what_stopped_changing_becomes_constant_again_after_many_sends() {
 }
 
 #[test]
-fn a_chunk_that_is_too_large_for_a_request_is_spread_over_several() {
+fn oversized_chunk_is_split_across_requests() {
     let long = |i: usize| char::from(b'a' + i as u8).to_string().repeat(1 << 10);
     let series: Vec<Vec<(String, String)>> = (0..20)
         .map(|i| vec![("__name__".to_owned(), format!("m{i}")), ("long".to_owned(), long(i))])
@@ -333,7 +333,7 @@ fn a_chunk_that_is_too_large_for_a_request_is_spread_over_several() {
 }
 
 #[test]
-fn series_too_long_for_a_template_still_go_out() {
+fn series_too_long_for_template_are_still_sent() {
     let long = "x".repeat(200_000);
     let series: Vec<Vec<(String, String)>> = (0..3)
         .map(|i| {
@@ -359,18 +359,18 @@ fn series_too_long_for_a_template_still_go_out() {
 }
 
 #[test]
-fn a_node_exporter_sized_template_costs_little_memory() {
+fn node_exporter_sized_template_uses_little_memory() {
     let layout = node_like(1000);
     let encoder = plain(2000);
     for _ in 0..2 {
         encode(&encoder, &[Batch::new(1, layout.clone(), NOW, values(&layout, 1.0))], i64::MIN);
     }
     let per_series = encoder.template_usage().bytes / layout.len();
-    assert!(per_series <= 35, "{per_series} bytes a series");
+    assert!(per_series <= 35, "{per_series} bytes per series");
 }
 
 #[test]
-fn templates_go_when_their_layout_goes() {
+fn templates_are_evicted_with_their_layout() {
     let encoder = plain(2000);
     {
         let layout = node_like(600);
@@ -426,7 +426,7 @@ fn next_value(before: f64, habit: u8) -> f64 {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn values_arrive_whatever_they_do(
+    fn arbitrary_value_changes_round_trip(
         rows in 1_usize..40,
         first in prop::collection::vec(prop_oneof![Just(0.0), Just(1.0), any::<f64>()], 40),
         scrapes in prop::collection::vec((prop::bool::weighted(0.2), prop::collection::vec(any::<u8>(), 40)), 1..60),
@@ -447,7 +447,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_is_sent_arrives_as_it_should(
+    fn encoded_requests_match_reference_implementation(
         series in prop::collection::vec(any_series(), 0..40),
         external in prop::collection::vec(any_label(), 0..3),
         relabelled: bool,

@@ -40,11 +40,11 @@ pub(super) fn read(plain: &[u8]) -> WriteRequest {
 
 /// Decodes a request and checks the invariants of the specification.
 fn decode_v2(plain: &[u8]) -> message::Request {
-    let request = message::Request::decode(plain).expect("a request");
+    let request = message::Request::decode(plain).expect("valid request");
     let symbols = &request.symbols;
     assert_eq!(symbols[0], "");
-    assert_eq!(symbols.iter().collect::<HashSet<_>>().len(), symbols.len(), "each string once");
-    assert!(keys(plain).is_sorted(), "strings before series");
+    assert_eq!(symbols.iter().collect::<HashSet<_>>().len(), symbols.len(), "symbols must be unique");
+    assert!(keys(plain).is_sorted(), "symbols must precede series");
     for series in &request.timeseries {
         let refs = &series.labels_refs;
         assert!(
@@ -54,7 +54,11 @@ fn decode_v2(plain: &[u8]) -> message::Request {
         );
         let names: Vec<&String> = refs.iter().step_by(2).map(|&at| &symbols[at as usize]).collect();
         assert!(names.is_sorted_by(|a, b| a < b));
-        assert_eq!(series.samples.len() + series.histograms.len(), 1, "one of either");
+        assert_eq!(
+            series.samples.len() + series.histograms.len(),
+            1,
+            "a series has exactly one sample or histogram"
+        );
         if let Some(metadata) = &series.metadata {
             assert!((metadata.help_ref.max(metadata.unit_ref) as usize) < symbols.len());
         }
@@ -107,7 +111,7 @@ fn with_metadata() -> Arc<Layout> {
 }
 
 #[test]
-fn metadata_arrives_with_every_series_by_template_as_without() {
+fn metadata_is_sent_with_every_series() {
     let layout = with_metadata();
     let encoder = v2(2000);
     for scrape in 0..4 {
@@ -137,7 +141,7 @@ fn metadata_arrives_with_every_series_by_template_as_without() {
 }
 
 #[test]
-fn start_times_arrive_and_a_restart_changes_them() {
+fn start_times_are_sent_and_updated_after_restart() {
     let layout = with_metadata();
     let encoder = v2(2000);
     for scrape in 0..60 {
@@ -162,7 +166,7 @@ fn start_times_arrive_and_a_restart_changes_them() {
 }
 
 #[test]
-fn exemplars_go_with_their_samples_and_custom_buckets_are_sent() {
+fn exemplars_accompany_samples_and_custom_buckets_are_sent() {
     let layout = with_metadata();
     let encoder = v2(2000);
     let custom = model::Histogram {
@@ -215,7 +219,7 @@ fn exemplars_go_with_their_samples_and_custom_buckets_are_sent() {
 }
 
 #[test]
-fn chunks_and_targets_share_the_strings_of_a_request() {
+fn chunks_and_targets_share_the_symbol_table() {
     let encoder = v2(5000);
     let targets: Vec<Arc<Layout>> = (0..3).map(|_| node_like(1000)).collect();
     for scrape in 0..4 {
@@ -236,7 +240,7 @@ fn chunks_and_targets_share_the_strings_of_a_request() {
 }
 
 #[test]
-fn more_strings_than_templates_can_name_go_into_several_requests_or_without_template() {
+fn symbol_overflow_splits_requests_or_skips_template() {
     // 512 series with 40 unique strings each make 20,480 strings per chunk.
     let wide = |target: usize, labels: usize| {
         let series: Vec<Vec<(String, String)>> = (0..512)
@@ -273,7 +277,7 @@ fn more_strings_than_templates_can_name_go_into_several_requests_or_without_temp
 }
 
 #[test]
-fn a_template_of_version_2_costs_little_memory_and_fewer_bytes_than_version_1() {
+fn v2_template_uses_little_memory_and_fewer_bytes_than_v1() {
     let layout = node_like(1000);
     let one = plain(2000);
     let two = v2(2000);
@@ -285,5 +289,5 @@ fn a_template_of_version_2_costs_little_memory_and_fewer_bytes_than_version_1() 
     }
     assert!(sizes[1] < sizes[0], "{sizes:?}");
     let per_series = two.template_usage().bytes / layout.len();
-    assert!(per_series <= 35, "{per_series} bytes a series");
+    assert!(per_series <= 35, "{per_series} bytes per series");
 }

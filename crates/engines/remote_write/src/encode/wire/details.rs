@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn histograms_of_every_kind_decode_to_what_they_were() {
+    fn histograms_of_every_kind_round_trip() {
         let float = Histogram {
             counts: Counts::Float {
                 count: 7.5,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exemplar_without_a_timestamp_gets_that_of_its_sample() {
+    fn exemplar_without_timestamp_uses_sample_timestamp() {
         let label = |name: &str, value: &str| prometheus::Label { name: name.into(), value: value.into() };
         let long = "x".repeat(300);
         let labels = [("span_id", "b"), ("trace_id", long.as_str())];

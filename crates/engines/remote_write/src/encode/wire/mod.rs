@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn varints_have_the_length_that_was_foretold() {
+    fn varint_len_matches_encoded_length() {
         for value in
             [0, 1, 127, 128, 16_383, 16_384, u64::from(u32::MAX), 1 << 35, (1 << 42) - 1, 1 << 42, u64::MAX]
         {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_any_length_has_its_length_before_it() {
+    fn messages_of_any_length_are_length_prefixed() {
         for len in [0, 1, 127, 128, 16_383, 16_384, 70_000] {
             let mut out = vec![9];
             put_message(&mut out, 0x0a, |out| out.extend(std::iter::repeat_n(b'x', len)));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_has_the_bytes_of_its_varint_over_the_whole_range() {
+    fn fixed_width_timestamp_equals_its_varint() {
         for timestamp in [STAMP_RANGE.start, STAMP_RANGE.start + 1, 1_763_637_480_123, STAMP_RANGE.end - 1] {
             let mut varint = Vec::new();
             put_varint(&mut varint, timestamp as u64);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_decodes_to_what_was_written_for_every_length_of_timestamp() {
+    fn series_round_trips_for_every_timestamp_length() {
         for timestamp in [0, 1, -1, i64::MIN, i64::MAX, 1_700_000_000_000, (1 << 35) - 1, 1 << 42] {
             let (mut labels, mut out) = (Vec::new(), Vec::new());
             let long = "x".repeat(300);

@@ -74,10 +74,10 @@ impl Got {
     /// Returns the decompressed body.
     pub fn plain(&self) -> Vec<u8> {
         match self.header("content-encoding") {
-            "zstd" => zstd::bulk::decompress(&self.body, 64 << 20).expect("a zstd frame"),
+            "zstd" => zstd::bulk::decompress(&self.body, 64 << 20).expect("valid zstd frame"),
             encoding => {
                 assert_eq!(encoding, "snappy");
-                snap::raw::Decoder::new().decompress_vec(&self.body).expect("a snappy block")
+                snap::raw::Decoder::new().decompress_vec(&self.body).expect("valid snappy block")
             }
         }
     }
@@ -222,7 +222,9 @@ impl Receiver {
                 changed.await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(3600), waiting).await.expect("nothing more comes");
+        tokio::time::timeout(Duration::from_secs(3600), waiting)
+            .await
+            .expect("timed out waiting for requests");
     }
 }
 
@@ -239,7 +241,7 @@ impl Post for Receiver {
         let got = Got { at, headers, body, status: 0 };
         let mut written = Written::default();
         let (status, retry_after, text) = match answer {
-            Answer::OnlyV1 if got.is_v2() => (415, None, "what is that?"),
+            Answer::OnlyV1 if got.is_v2() => (415, None, "unsupported media type"),
             Answer::OnlyV1 => (200, None, ""),
             Answer::AtMost(bytes) => (if got.body.len() > bytes { 413 } else { 200 }, None, ""),
             Answer::AllBut(bad) => {
@@ -291,8 +293,8 @@ impl Drop for UnderWay {
 
 /// The message of a body.
 pub fn message(body: &[u8]) -> WriteRequest {
-    let plain = snap::raw::Decoder::new().decompress_vec(body).expect("a snappy block");
-    WriteRequest::decode(&plain[..]).expect("a write request")
+    let plain = snap::raw::Decoder::new().decompress_vec(body).expect("valid snappy block");
+    WriteRequest::decode(&plain[..]).expect("valid write request")
 }
 
 /// The samples of a body.

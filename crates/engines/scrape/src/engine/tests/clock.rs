@@ -4,7 +4,7 @@ use super::ownership::{assigned, slot};
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn timestamps_follow_a_clock_that_jumps_back() {
+async fn timestamps_follow_backward_clock_jump() {
     for duration in [0, 4] {
         let bench = Bench::new(config(), move |_| Act::After(Duration::from_secs(duration), "a 1\n".into()));
         bench.clock.offset.store(3_600_000, Ordering::Relaxed);
@@ -20,7 +20,7 @@ async fn timestamps_follow_a_clock_that_jumps_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_previous_owner_with_a_wrong_clock_does_not_block_the_target() {
+async fn previous_owner_with_wrong_clock_does_not_block_target() {
     let before = assigned(|_| answer("a 1\n"));
     before.clock.offset.store(3_600_000, Ordering::Relaxed);
     before.engine.own(key("t"), slot(3600), None);

@@ -58,7 +58,7 @@ async fn first_batch(config: Config, labels: &[(&str, &str)]) -> (String, usize)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_answers_in_what_it_is_asked_for_first() {
+async fn target_responds_in_preferred_format() {
     let asked = |protocols: &[ScrapeProtocol]| Config { scrape_protocols: protocols.to_vec(), ..config() };
     let classic = ("h_bucket h_sum h_count".to_owned(), 0);
     assert_eq!(first_batch(config(), &[]).await, classic);
@@ -70,7 +70,7 @@ async fn a_target_answers_in_what_it_is_asked_for_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_may_want_other_histograms_than_its_job() {
+async fn target_overrides_job_histogram_settings() {
     let rules = Rules {
         histograms: HistogramForms { native: true, ..HistogramForms::default() },
         ..Rules::default()
@@ -88,7 +88,7 @@ async fn a_target_may_want_other_histograms_than_its_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_wants_other_histograms_from_now_on_ends_those_it_had() {
+async fn changing_histogram_form_marks_old_series_stale() {
     let bench = Bench::new(config(), library);
     bench.engine.set_targets(vec![target("t")]);
     bench.until(3.0).await;
@@ -102,7 +102,7 @@ async fn a_target_that_wants_other_histograms_from_now_on_ends_those_it_had() {
     assert_eq!(
         lines.iter().filter(|line| line.ends_with("stale")).count(),
         3,
-        "the target is the same one: {lines:?}"
+        "the target is unchanged: {lines:?}"
     );
 }
 
@@ -123,7 +123,7 @@ async fn bucket_limits_are_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_report_has_metadata_where_they_are_honoured() {
+async fn report_series_have_metadata_with_honor_metadata() {
     let told = async |honor_metadata| {
         let rules = Rules { honor_metadata, ..Rules::default() };
         let bench = Bench::new(Config { rules, ..config() }, |_| answer("# TYPE a gauge\na 1\n"));
@@ -140,7 +140,7 @@ async fn the_report_has_metadata_where_they_are_honoured() {
 }
 
 #[tokio::test]
-async fn failed_scrapes_are_written_to_their_file() {
+async fn failed_scrapes_are_written_to_failure_log() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("failures.log");
     // The timeout is generous enough for any machine. The first slot begins after a quarter of it.

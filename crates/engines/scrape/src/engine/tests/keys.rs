@@ -28,7 +28,7 @@ fn sorted(mut lines: Vec<String>) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_targets_of_a_key_are_scraped_by_its_owner_in_each_slot() {
+async fn owner_scrapes_all_targets_of_key_in_each_slot() {
     let bench = assigned(&["1", "2", "3"], |_| answer("a 1\n"));
     bench.engine.own(key("t"), SLOT, None);
     bench.until(3.0).await;
@@ -41,7 +41,7 @@ async fn all_targets_of_a_key_are_scraped_by_its_owner_in_each_slot() {
         "up shard=3 @2.5 1",
     ];
     assert_eq!(sorted(bench.take()), expected);
-    assert_eq!(*bench.slots.asked.lock(), [(key("t"), SLOT); 3], "each asks for itself");
+    assert_eq!(*bench.slots.asked.lock(), [(key("t"), SLOT); 3], "each target checks the slot separately");
     assert_eq!((bench.engine.overview().owned, bench.parts.metrics.owned.get()), (3, 3));
     bench.until(13.0).await;
     assert_eq!(bench.take().len(), 6);
@@ -49,11 +49,11 @@ async fn all_targets_of_a_key_are_scraped_by_its_owner_in_each_slot() {
     bench.until(60.0).await;
     assert_eq!(bench.take(), Vec::<String>::new());
     assert_eq!((bench.engine.overview().owned, bench.parts.metrics.moved.get()), (0, 3));
-    assert_eq!(bench.sink.flushes(), 1, "once for all");
+    assert_eq!(bench.sink.flushes(), 1, "one flush for all targets");
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_targets_of_a_key_go_on_elsewhere_each_with_its_markers() {
+async fn handover_preserves_staleness_for_all_targets_of_key() {
     let own = |request: &Request<Incoming>| request.uri().path().to_owned();
     let mut turn = 0;
     let before = assigned(&["1", "2"], move |_| {
@@ -81,7 +81,7 @@ async fn all_targets_of_a_key_go_on_elsewhere_each_with_its_markers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_of_labels_that_the_next_node_does_not_know_are_ended_there() {
+async fn new_owner_marks_unknown_targets_stale() {
     let before = assigned(&["old", "same"], |_| answer("a 1\n"));
     before.engine.own(key("t"), SLOT, None);
     before.until(5.0).await;
@@ -103,7 +103,7 @@ async fn series_of_labels_that_the_next_node_does_not_know_are_ended_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_for_the_scrapes_of_all_targets() {
+async fn release_waits_for_all_running_scrapes() {
     let mut turn = 0;
     let bench = assigned(&["1", "2", "3"], move |_| {
         turn += 1;
@@ -112,14 +112,14 @@ async fn a_release_waits_for_the_scrapes_of_all_targets() {
     bench.engine.own(key("t"), SLOT, None);
     bench.until(3.7).await;
     let released = bench.engine.release(key("t"), 1 << 20).await;
-    assert_eq!(bench.clock.now_ms() - EPOCH, 5500, "one was done, one took two seconds and one three");
+    assert_eq!(bench.clock.now_ms() - EPOCH, 5500, "the slowest of the three scrapes takes 3s");
     let left = crate::Handover::decode(&released.state.unwrap()).unwrap();
     assert_eq!(left.iter().map(|target| target.live.len()).collect::<Vec<_>>(), [1, 1, 1]);
     assert_eq!((bench.take().len(), bench.engine.overview().owned), (6, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_handed_over_goes_on_if_it_is_handed_on_before_the_first_scrape() {
+async fn handover_state_survives_release_before_first_scrape() {
     let first = assigned(&["1"], |_| answer("a 1\n"));
     first.engine.own(key("t"), SLOT, None);
     first.until(5.0).await;
@@ -135,15 +135,15 @@ async fn what_was_handed_over_goes_on_if_it_is_handed_on_before_the_first_scrape
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_labels_of_a_held_key_replace_the_target_and_the_key_stays() {
+async fn label_change_replaces_target_and_keeps_key() {
     let bench = assigned(&["1"], |_| answer("a 1\n"));
     bench.engine.own(key("t"), SLOT, None);
     bench.until(5.0).await;
     bench.take();
     let synced = bench.engine.set_targets(vec![variant("2")]);
-    assert_eq!(synced.keys, [(key("t"), 10_000)], "nothing new for the cluster");
+    assert_eq!(synced.keys, [(key("t"), 10_000)], "the keys are unchanged");
     bench.until(12.0).await;
-    assert_eq!(bench.take(), Vec::<String>::new(), "no slot is scraped under both names");
+    assert_eq!(bench.take(), Vec::<String>::new(), "no slot is scraped with both label sets");
     bench.until(13.0).await;
     let expected =
         ["a shard=1 @12.5 stale", "a shard=2 @12.5 1", "up shard=1 @12.5 stale", "up shard=2 @12.5 1"];
@@ -153,7 +153,7 @@ async fn other_labels_of_a_held_key_replace_the_target_and_the_key_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_comes_to_a_held_key_begins_with_the_next_slot() {
+async fn target_added_to_held_key_starts_at_next_slot() {
     let bench = assigned(&["1"], |_| answer("a 1\n"));
     bench.engine.own(key("t"), SLOT, None);
     bench.until(5.0).await;
@@ -169,7 +169,7 @@ async fn a_target_that_comes_to_a_held_key_begins_with_the_next_slot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_was_given_away_while_it_was_scraped_ends_nothing_when_it_leaves_the_set() {
+async fn target_released_mid_scrape_gets_no_stale_markers() {
     let bench = assigned(&["1"], |_| Act::After(Duration::from_secs(4), "a 1\n".to_owned()));
     bench.engine.own(key("t"), SLOT, None);
     bench.until(3.0).await;
@@ -178,11 +178,11 @@ async fn a_target_that_was_given_away_while_it_was_scraped_ends_nothing_when_it_
     bench.engine.set_targets(vec![]);
     assert!(released.await.state.is_some());
     bench.until(60.0).await;
-    assert_eq!(bench.take(), ["a shard=1 @2.5 1", "up shard=1 @2.5 1"], "another node goes on with it");
+    assert_eq!(bench.take(), ["a shard=1 @2.5 1", "up shard=1 @2.5 1"], "another node continues the target");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_gets_another_key_and_keeps_its_labels_goes_on() {
+async fn key_change_with_same_labels_continues_series() {
     let bench = Bench::with_target("a 1\nb 2\n");
     bench.until(5.0).await;
     bench.take();
@@ -197,13 +197,13 @@ async fn a_target_that_gets_another_key_and_keeps_its_labels_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_url_that_changes_where_it_does_not_count_changes_nothing_else() {
+async fn excluded_url_parameter_does_not_change_key() {
     let key_labels = KeyLabels { excluded: vec!["__param_sig".to_owned()], ..KeyLabels::default() };
     let bench = Bench::new(Config { ownership: Ownership::Assigned, key_labels, ..config() }, |request| {
         answer(&format!("a{{q=\"{}\"}} 1\n", request.uri().query().unwrap()))
     });
     let signed = |sig: &str| vec![[("__address__", "t"), ("__param_sig", sig)].into_iter().collect()];
-    let [(key, _)] = bench.engine.set_targets(signed("1")).keys[..] else { panic!("one key") };
+    let [(key, _)] = bench.engine.set_targets(signed("1")).keys[..] else { panic!("expected one key") };
     bench.engine.own(key, SLOT, None);
     bench.until(5.0).await;
     assert_eq!(bench.take(), ["a q=sig=1 @2.5 1", "up @2.5 1"]);

@@ -75,7 +75,7 @@ impl Real {
 }
 
 #[tokio::test]
-async fn series_in_another_order_each_time_share_one_layout() {
+async fn reordered_series_share_one_layout() {
     let turn = AtomicUsize::new(1);
     let server = Server::start(move |_| {
         let turn = turn.fetch_add(1, Ordering::Relaxed);
@@ -104,7 +104,7 @@ async fn series_in_another_order_each_time_share_one_layout() {
 }
 
 #[tokio::test]
-async fn one_series_more_or_less_replaces_one_chunk() {
+async fn adding_or_removing_series_replaces_one_chunk() {
     let turn = AtomicUsize::new(0);
     let server = Server::start(move |_| {
         let extra = turn.fetch_add(1, Ordering::Relaxed) == 1;
@@ -126,13 +126,17 @@ async fn one_series_more_or_less_replaces_one_chunk() {
             .filter(|chunk| other.layout.chunks().iter().any(|c| Arc::ptr_eq(chunk, c)))
             .count()
     };
-    assert_eq!(shared(&found[0], &found[1]), 2, "of three chunks");
-    assert_eq!(shared(&found[1], &found[2]), 4, "of five: the one more had a chunk of its own");
+    assert_eq!(shared(&found[0], &found[1]), 2, "two of three chunks are shared");
+    assert_eq!(
+        shared(&found[1], &found[2]),
+        4,
+        "four of five chunks are shared; the extra series had its own chunk"
+    );
     job.engine.stop(Ending::Continued).await;
 }
 
 #[tokio::test]
-async fn a_target_that_vanishes_is_down_and_its_series_end() {
+async fn unreachable_target_is_down_and_series_go_stale() {
     let server = Server::start(|_| text("a 1\n")).await;
     let job = Real::start(&server);
     job.batches(1).await;

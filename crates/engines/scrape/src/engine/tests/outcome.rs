@@ -4,7 +4,7 @@ use super::*;
 use crate::target::Health;
 
 #[tokio::test(start_paused = true)]
-async fn a_report_tells_how_a_scrape_went() {
+async fn report_series_describe_scrape() {
     let bench = Bench::new(Config { extra_metrics: true, ..config() }, |_| {
         Act::After(Duration::from_millis(250), "a 1\nb 2\n".to_owned())
     });
@@ -33,7 +33,7 @@ async fn a_report_tells_how_a_scrape_went() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sample_that_fails_the_scrape_was_scraped_and_not_taken() {
+async fn rejected_sample_counts_as_scraped_only() {
     let rules = crate::series::Rules { label_limit: 3, ..Default::default() };
     let mut bodies = ["a 1\nb{x=\"1\",y=\"2\"} 1\n", "a 1\n!\n"].into_iter().cycle();
     let bench = Bench::new(Config { rules, ..config() }, move |_| answer(bodies.next().unwrap()));
@@ -41,12 +41,12 @@ async fn a_sample_that_fails_the_scrape_was_scraped_and_not_taken() {
     for (seconds, expected) in [(3.0, [2.0, 1.0]), (13.0, [1.0, 1.0])] {
         bench.until(seconds).await;
         let report = bench.sink.batches().last().unwrap().clone();
-        assert_eq!(report.values[2..4], expected, "as Prometheus counts them");
+        assert_eq!(report.values[2..4], expected, "counts must match Prometheus");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_scrape_ends_the_series_and_says_why() {
+async fn failed_scrape_marks_series_stale_and_sets_error() {
     let mut turn = 0;
     let bench = Bench::new(config(), move |_| {
         turn += 1;
@@ -74,7 +74,7 @@ async fn a_failed_scrape_ends_the_series_and_says_why() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn limits_are_counted_under_prometheus_names() {
+async fn exceeded_limits_increment_prometheus_counters() {
     let rules = crate::series::Rules { sample_limit: 1, label_limit: 3, ..Default::default() };
     let mut bodies = ["a 1\nb 1\n", "a{x=\"1\",y=\"2\"} 1\n", "a 1\na 2\n", "a_very_long_metric_name 1\n"]
         .into_iter()
@@ -94,11 +94,11 @@ async fn limits_are_counted_under_prometheus_names() {
     ];
     assert_eq!(counted.map(|counter| counter.get()), [1, 1, 1, 1]);
     assert_eq!(bench.status().body_size, -1);
-    assert!(bench.take().contains(&"up @22.5 1".to_owned()), "duplicates fail nothing");
+    assert!(bench.take().contains(&"up @22.5 1".to_owned()), "duplicates do not fail the scrape");
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_batches_are_counted_and_shown_and_scraping_goes_on() {
+async fn backpressure_is_reported_and_scraping_continues() {
     let bench = Bench::with_target("a 1\nb 2\n");
     bench.sink.set_room(Room::Full);
     bench.until(3.0).await;
@@ -158,7 +158,7 @@ async fn the_target_limit_and_the_pool_size_count_only_owned_targets() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn label_sets_that_are_no_targets_are_reported() {
+async fn invalid_targets_are_reported() {
     let bench = Bench::new(config(), |_| answer("a 1\n"));
     let synced = bench.engine.set_targets(vec![Labels::empty(), target("t"), target("t")]);
     assert_eq!((synced.keys.len(), synced.failures.len(), synced.duplicates), (1, 1, 1));
@@ -169,7 +169,7 @@ async fn label_sets_that_are_no_targets_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scrape_that_panics_costs_one_slot() {
+async fn panicking_scrape_loses_one_slot() {
     let mut turn = 0;
     let bench = Bench::new(config(), move |_| {
         turn += 1;
@@ -181,20 +181,20 @@ async fn a_scrape_that_panics_costs_one_slot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_leaves_ends_its_series_at_its_next_slot() {
+async fn removed_target_goes_stale_at_next_slot() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     bench.take();
     bench.engine.set_targets(vec![]);
     bench.until(12.0).await;
-    assert_eq!(bench.take(), Vec::<String>::new(), "it may come back until then");
+    assert_eq!(bench.take(), Vec::<String>::new(), "no markers before the next slot");
     bench.until(60.0).await;
     assert_eq!(bench.take(), ["a @12.5 stale", "up @12.5 stale"]);
     assert_eq!(bench.parts.metrics.owned.get(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_comes_back_in_time_has_not_been_away() {
+async fn target_readded_before_next_slot_keeps_state() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     let layout = bench.sink.batches()[0].layout.clone();
@@ -208,7 +208,7 @@ async fn a_target_that_comes_back_in_time_has_not_been_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_with_a_long_interval_ends_its_series_within_a_minute() {
+async fn long_interval_target_goes_stale_within_a_minute() {
     let bench =
         Bench::new(Config { scrape_interval: Duration::from_secs(3600), ..config() }, |_| answer("a 1\n"));
     bench.engine.set_targets(vec![target("t")]);
@@ -223,7 +223,7 @@ async fn a_target_with_a_long_interval_ends_its_series_within_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_leaves_while_it_is_scraped_ends_after_that() {
+async fn target_removed_mid_scrape_goes_stale_afterwards() {
     let bench = Bench::new(Config { scrape_timeout: Duration::from_secs(10), ..config() }, |_| {
         Act::After(Duration::from_secs(9), "a 1\n".to_owned())
     });
@@ -235,7 +235,7 @@ async fn a_target_that_leaves_while_it_is_scraped_ends_after_that() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_is_removed_ends_all_series_at_once() {
+async fn removed_job_marks_all_series_stale_immediately() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     let sink = bench.sink.clone();
@@ -251,7 +251,7 @@ async fn a_job_that_is_removed_ends_all_series_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_is_continued_elsewhere_ends_nothing() {
+async fn continued_job_sends_no_stale_markers() {
     for explicit in [true, false] {
         let bench = Bench::with_target("a 1\n");
         bench.until(5.0).await;
@@ -269,7 +269,7 @@ async fn a_job_that_is_continued_elsewhere_ends_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scrape_that_is_under_way_is_given_up_at_the_end() {
+async fn stop_cancels_running_scrape() {
     let bench = Bench::new(config(), |_| Act::Hang);
     bench.engine.set_targets(vec![target("t")]);
     bench.until(3.0).await;
@@ -277,5 +277,5 @@ async fn a_scrape_that_is_under_way_is_given_up_at_the_end() {
     let began = Instant::now();
     bench.engine.stop(Ending::Removed).await;
     assert_eq!(began.elapsed(), Duration::ZERO);
-    assert!(sink.batches().is_empty(), "nothing was ever scraped");
+    assert!(sink.batches().is_empty(), "no scrape completed");
 }

@@ -16,7 +16,7 @@ pub(super) fn slot(seconds: i64) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_scraped_that_is_not_assigned() {
+async fn unassigned_target_is_not_scraped() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.until(50.0).await;
     assert_eq!(bench.take(), Vec::<String>::new());
@@ -37,7 +37,7 @@ async fn an_assigned_target_starts_at_its_first_slot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_first_slot_that_has_begun_is_scraped_at_once_and_late() {
+async fn first_slot_in_the_past_is_scraped_immediately() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.until(7.0).await;
     bench.engine.own(key("t"), slot(-30), None);
@@ -45,11 +45,11 @@ async fn a_first_slot_that_has_begun_is_scraped_at_once_and_late() {
     assert_eq!(bench.take(), ["a @7 1", "up @7 1"]);
     bench.until(13.0).await;
     assert_eq!(bench.take(), ["a @12.5 1", "up @12.5 1"]);
-    assert_eq!(bench.parts.metrics.skipped.get(), 0, "the slots before were not ours");
+    assert_eq!(bench.parts.metrics.skipped.get(), 0, "earlier slots do not count as skipped");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_is_not_discovered_yet_starts_when_it_is() {
+async fn owned_key_starts_when_discovered() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("u"), slot(0), None);
     bench.until(20.0).await;
@@ -60,7 +60,7 @@ async fn a_key_that_is_not_discovered_yet_starts_when_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_moves_away_is_left_without_a_word() {
+async fn disowned_target_gets_no_stale_markers() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), None);
     bench.until(5.0).await;
@@ -74,7 +74,7 @@ async fn a_target_that_moves_away_is_left_without_a_word() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_slot_is_scraped_twice_when_a_target_comes_right_back() {
+async fn reowned_target_does_not_repeat_slot() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), None);
     bench.until(5.0).await;
@@ -86,7 +86,7 @@ async fn no_slot_is_scraped_twice_when_a_target_comes_right_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn everything_can_be_taken_away_at_once() {
+async fn disown_all_stops_all_targets() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.set_targets(vec![target("t"), target("u")]);
     bench.engine.own(key("t"), slot(0), None);
@@ -99,7 +99,7 @@ async fn everything_can_be_taken_away_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_released_target_is_continued_elsewhere_with_its_markers() {
+async fn released_target_continues_with_staleness_tracking() {
     let before = assigned(|_| answer("a 1\nb 2\n"));
     before.engine.own(key("t"), slot(0), None);
     before.until(5.0).await;
@@ -115,28 +115,30 @@ async fn a_released_target_is_continued_elsewhere_with_its_markers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_for_the_scrape_that_is_under_way() {
+async fn release_waits_for_running_scrape() {
     let bench = assigned(|_| Act::After(Duration::from_secs(4), "a 1\n".to_owned()));
     bench.engine.own(key("t"), slot(0), None);
     bench.until(3.0).await;
     let released = bench.engine.release(key("t"), 1 << 20).await;
     assert_eq!(bench.clock.now_ms() - EPOCH, 6500);
     assert_eq!(released.last_slot, Some(slot(0)));
-    let [state] = &Handover::decode(&released.state.unwrap()).unwrap()[..] else { panic!("one target") };
+    let [state] = &Handover::decode(&released.state.unwrap()).unwrap()[..] else {
+        panic!("expected one target")
+    };
     assert_eq!((state.live.len(), state.last_timestamp), (1, EPOCH + 2500));
-    assert_eq!(bench.take().len(), 2, "what it brought is handed on");
-    assert_eq!(bench.sink.flushes(), 2, "before and after");
+    assert_eq!(bench.take().len(), 2, "the scrape's samples are forwarded");
+    assert_eq!(bench.sink.flushes(), 2, "one flush before the scrape ends and one after");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_of_what_is_not_held_is_answered() {
+async fn releasing_unowned_key_returns_empty_state() {
     let bench = assigned(|_| answer("a 1\n"));
     assert_eq!(bench.engine.release(key("t"), 100).await, Released::default());
     assert_eq!(bench.engine.release(12_345, 100).await, Released::default());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_state_that_can_t_be_read_or_is_too_large_is_done_without() {
+async fn invalid_or_oversized_state_is_ignored() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), Some(Bytes::from_static(b"garbage")));
     bench.until(5.0).await;
@@ -146,7 +148,7 @@ async fn a_state_that_can_t_be_read_or_is_too_large_is_done_without() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn times_never_go_back_behind_those_of_the_node_before() {
+async fn timestamps_never_precede_previous_owner() {
     let known = Target::new(&target("t"), &config()).unwrap();
     let left = Handover {
         id: known.id,
@@ -174,17 +176,21 @@ async fn left_the_set() -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_leaves_the_set_ends_when_nobody_else_has_taken_it() {
+async fn removed_target_goes_stale_after_retire() {
     let bench = left_the_set().await;
     bench.until(20.0).await;
-    assert_eq!(bench.take(), Vec::<String>::new(), "another node may still know it");
+    assert_eq!(bench.take(), Vec::<String>::new(), "another node may still have the target");
     bench.engine.retire(key("t"));
     bench.until(60.0).await;
-    assert_eq!(bench.take(), ["a @12.5 stale", "up @12.5 stale"], "of the slot in which it was not scraped");
+    assert_eq!(
+        bench.take(),
+        ["a @12.5 stale", "up @12.5 stale"],
+        "markers use the timestamp of the missed slot"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_leaves_the_set_is_continued_by_a_node_that_still_knows_it() {
+async fn removed_target_continues_on_node_that_has_it() {
     let before = assigned(|_| answer("a 1\nb 2\n"));
     before.engine.own(key("t"), slot(0), None);
     before.until(5.0).await;
@@ -212,7 +218,7 @@ async fn left() -> Option<Bytes> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_comes_back_for_a_target_that_is_no_longer_known_ends_or_goes_to_another_node_or_on_here() {
+async fn orphaned_state_is_retired_released_or_resumed() {
     let state = left().await;
     let (ends, goes, stays) =
         (assigned(|_| answer("a 1\n")), assigned(|_| answer("a 1\n")), assigned(|_| answer("b 1\n")));
@@ -232,7 +238,7 @@ async fn what_comes_back_for_a_target_that_is_no_longer_known_ends_or_goes_to_an
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_goes_and_comes_back_within_an_interval_keeps_its_slots() {
+async fn target_readded_within_interval_misses_no_slot() {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), None);
     bench.until(5.0).await;
@@ -247,7 +253,7 @@ async fn a_target_that_goes_and_comes_back_within_an_interval_keeps_its_slots() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_comes_back_before_its_end_and_belongs_to_another_node_goes_on_there() {
+async fn readded_target_owned_elsewhere_gets_no_stale_markers() {
     let state = left().await;
     let bench = left_the_set().await;
     bench.until(6.0).await;
@@ -258,7 +264,7 @@ async fn a_target_that_comes_back_before_its_end_and_belongs_to_another_node_goe
     assert_eq!(bench.take(), Vec::<String>::new());
     assert!(
         bench.slots.asked.lock().iter().all(|(_, asked)| *asked <= slot(0)),
-        "nothing is due that is not held"
+        "no slot is scheduled for an unowned key"
     );
     bench.engine.own(key("t"), slot(40), state);
     bench.until(43.0).await;
@@ -266,7 +272,7 @@ async fn a_target_that_comes_back_before_its_end_and_belongs_to_another_node_goe
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_leaves_the_set_and_may_be_held_elsewhere_is_left_without_a_word() {
+async fn removed_then_disowned_target_gets_no_stale_markers() {
     let bench = left_the_set().await;
     bench.until(6.0).await;
     bench.engine.disown(key("t"));
@@ -275,14 +281,14 @@ async fn a_target_that_leaves_the_set_and_may_be_held_elsewhere_is_left_without_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_of_which_nothing_is_said_ends_after_a_minute() {
+async fn removed_target_goes_stale_after_a_minute_by_default() {
     let bench = left_the_set().await;
     bench.until(66.0).await;
     assert_eq!(bench.take(), ["a @12.5 stale", "up @12.5 stale"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_taken_over_ends_or_goes_on_also_if_it_was_not_scraped_here() {
+async fn inherited_state_is_tracked_without_local_scrape() {
     let before = assigned(|_| answer("a 1\n"));
     before.engine.own(key("t"), slot(0), None);
     before.until(5.0).await;
@@ -301,11 +307,11 @@ async fn what_was_taken_over_ends_or_goes_on_also_if_it_was_not_scraped_here() {
     last.until(2.0).await;
     last.engine.retire(key("t"));
     last.until(20.0).await;
-    assert_eq!(last.take(), ["a @2.501 stale", "up @2.501 stale"], "after the last sample");
+    assert_eq!(last.take(), ["a @2.501 stale", "up @2.501 stale"], "markers follow the last sample");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_comes_back_before_anybody_took_it_goes_on() {
+async fn target_readded_before_takeover_continues() {
     let bench = left_the_set().await;
     bench.until(6.0).await;
     bench.engine.set_targets(vec![target("t")]);

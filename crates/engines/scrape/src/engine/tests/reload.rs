@@ -4,7 +4,7 @@ use super::*;
 use crate::series::Rules;
 
 #[tokio::test(start_paused = true)]
-async fn another_interval_makes_other_slots() {
+async fn interval_change_reschedules_slots() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     let synced =
@@ -15,7 +15,7 @@ async fn another_interval_makes_other_slots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_stay_known_if_only_a_limit_changes() {
+async fn limit_change_keeps_series_cache() {
     let bench = Bench::with_target("a 1\nb 2\n");
     bench.until(5.0).await;
     let layout = bench.sink.batches()[0].layout.clone();
@@ -36,7 +36,7 @@ async fn series_stay_known_if_only_a_limit_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn series_that_get_other_labels_end_under_the_old_ones() {
+async fn label_change_marks_old_series_stale() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     bench.take();
@@ -54,11 +54,11 @@ async fn series_that_get_other_labels_end_under_the_old_ones() {
         .collect();
     let old = jobs.iter().filter(|(job, stale)| job == "j" && *stale).count();
     let new = jobs.iter().filter(|(job, stale)| job == "other" && !*stale).count();
-    assert_eq!((old, new, jobs.len()), (6, 6, 12), "a and five of the report under either name");
+    assert_eq!((old, new, jobs.len()), (6, 6, 12), "`a` and five report series under each job name");
 }
 
 #[tokio::test(start_paused = true)]
-async fn rules_that_change_labels_end_only_what_changes() {
+async fn rule_change_marks_only_changed_series_stale() {
     let bench = Bench::with_target("a{job=\"own\"} 1\nb 2\n");
     bench.until(5.0).await;
     bench.take();
@@ -71,7 +71,7 @@ async fn rules_that_change_labels_end_only_what_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fewer_report_series_end_the_others() {
+async fn disabling_extra_metrics_marks_them_stale() {
     let bench = Bench::new(Config { extra_metrics: true, ..config() }, |_| answer("a 1\n"));
     bench.engine.set_targets(vec![target("t")]);
     bench.until(5.0).await;
@@ -90,7 +90,7 @@ async fn fewer_report_series_end_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn arguments_that_can_t_work_change_nothing() {
+async fn invalid_reload_keeps_previous_config() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     bench.take();
@@ -102,7 +102,7 @@ async fn arguments_that_can_t_work_change_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_client_is_used_from_the_next_scrape_on() {
+async fn new_client_applies_from_next_scrape() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     bench.take();
@@ -113,20 +113,20 @@ async fn a_new_client_is_used_from_the_next_scrape_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn targets_are_handed_to_the_cluster_and_back_by_a_reload() {
+async fn reload_switches_ownership_mode() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     assert_eq!(bench.take().len(), 2);
     bench.engine.reload(Config { ownership: Ownership::Assigned, ..config() }, None).unwrap();
     bench.until(25.0).await;
-    assert_eq!(bench.take(), Vec::<String>::new(), "it is nobody's now, and nobody's series end");
+    assert_eq!(bench.take(), Vec::<String>::new(), "an unowned target produces no samples or markers");
     bench.engine.reload(config(), None).unwrap();
     bench.until(33.0).await;
     assert_eq!(bench.take(), ["a @32.5 1", "up @32.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_whose_meta_labels_change_goes_on() {
+async fn meta_label_change_keeps_target_state() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     let layout = bench.sink.batches()[0].layout.clone();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn targets_are_scraped_at_the_nominal_instants_of_their_slots() {
+async fn targets_are_scraped_at_nominal_slot_times() {
     let bench = Bench::with_target("a 1\n");
     bench.until(31.0).await;
     assert_eq!(bench.take(), ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1", "a @22.5 1", "up @22.5 1"]);
@@ -13,7 +13,7 @@ async fn targets_are_scraped_at_the_nominal_instants_of_their_slots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_may_have_its_own_interval() {
+async fn target_can_override_interval() {
     let bench = Bench::new(config(), |_| answer("a 1\n"));
     let labels: Labels = [("__address__", "t"), ("__scrape_interval__", "4s"), ("__scrape_timeout__", "1s")]
         .into_iter()
@@ -24,7 +24,7 @@ async fn a_target_may_have_its_own_interval() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_answers_keep_the_instants_of_their_slots() {
+async fn slow_responses_keep_slot_timestamps() {
     let bench = Bench::new(config(), |_| Act::After(Duration::from_secs(3), "a 1\n".to_owned()));
     bench.engine.set_targets(vec![target("t")]);
     bench.until(5.0).await;
@@ -35,7 +35,7 @@ async fn slow_answers_keep_the_instants_of_their_slots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_that_hangs_for_its_whole_interval_is_still_tried_in_each_slot() {
+async fn hanging_target_is_scraped_in_every_slot() {
     let bench = Bench::new(Config { scrape_timeout: Duration::from_secs(10), ..config() }, |_| Act::Hang);
     bench.engine.set_targets(vec![target("t")]);
     bench.until(63.0).await;
@@ -48,7 +48,7 @@ async fn a_target_that_hangs_for_its_whole_interval_is_still_tried_in_each_slot(
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_target_never_delays_another() {
+async fn slow_target_does_not_delay_others() {
     let bench =
         Bench::new(
             config(),
@@ -63,7 +63,7 @@ async fn one_target_never_delays_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_jumps_ahead_skips_slots_and_repeats_none() {
+async fn forward_clock_jump_skips_slots_without_repeats() {
     let bench = Bench::with_target("a 1\n");
     bench.until(5.0).await;
     bench.clock.offset.store(60_000, Ordering::Relaxed);
@@ -79,7 +79,7 @@ async fn a_clock_that_jumps_ahead_skips_slots_and_repeats_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slot_that_is_denied_passes() {
+async fn denied_slot_is_skipped() {
     let bench = Bench::with_target("a 1\n");
     bench.until(3.0).await;
     bench.slots.denied.store(true, Ordering::Relaxed);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_vanished_series_gets_one_marker() {
+fn vanished_series_gets_one_stale_marker() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 2\nc 3\n");
     let scraped = target.scrape("a 1\nc 3\n");
@@ -15,7 +15,7 @@ fn a_vanished_series_gets_one_marker() {
 }
 
 #[test]
-fn an_empty_body_ends_all_series() {
+fn empty_body_marks_all_series_stale() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 2\n");
     assert_eq!(lines(&target.scrape("").batches), ["a @2000 stale", "b @2000 stale"]);
@@ -33,7 +33,7 @@ fn shared(before: &Batch, after: &Batch) -> Vec<bool> {
 }
 
 #[test]
-fn one_series_more_replaces_one_chunk() {
+fn added_series_replaces_one_chunk() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 2000);
     let first = target.scrape(&body.concat()).batches.remove(0);
@@ -46,7 +46,7 @@ fn one_series_more_replaces_one_chunk() {
     assert_eq!(shared(&first, &scraped.batches[0]), [true, false, true, true]);
     let names: Vec<_> =
         scraped.batches[0].iter().map(|(series, ..)| series.metric_name().to_owned()).collect();
-    assert_eq!(names[699..702], ["m_699", "new", "m_700"], "in the order of the body");
+    assert_eq!(names[699..702], ["m_699", "new", "m_700"], "series keep the body order");
     assert_eq!(
         scraped.batches[0].layout.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
         [512, 188, 1, 324, 512, 464]
@@ -57,7 +57,7 @@ fn one_series_more_replaces_one_chunk() {
 }
 
 #[test]
-fn the_next_change_at_a_place_leaves_its_neighbours_alone() {
+fn repeated_change_keeps_neighboring_chunks() {
     let mut target = Target::new(Rules::default());
     let body = plain("m", 1000);
     let with = |name: &str| [&body[..300], &[format!("{name} 1\n")], &body[300..]].concat().concat();
@@ -75,7 +75,7 @@ fn the_next_change_at_a_place_leaves_its_neighbours_alone() {
 }
 
 #[test]
-fn series_that_come_one_after_the_other_share_a_chunk() {
+fn consecutively_added_series_share_a_chunk() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 600);
     for n in 0..5 {
@@ -87,7 +87,7 @@ fn series_that_come_one_after_the_other_share_a_chunk() {
 }
 
 #[test]
-fn one_series_less_replaces_one_chunk() {
+fn removed_series_replaces_one_chunk() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 2000);
     let first = target.scrape(&body.concat()).batches.remove(0);
@@ -98,19 +98,19 @@ fn one_series_less_replaces_one_chunk() {
 }
 
 #[test]
-fn series_behind_the_last_one_fill_the_last_chunk_and_then_a_new_one() {
+fn appended_series_do_not_replace_full_chunks() {
     let mut target = Target::new(Rules::default());
     let body = plain("m", 1024);
     let full = target.scrape(&body.concat()).batches.remove(0);
     let more = target.scrape(&(body.concat() + "new_1 1\n")).batches.remove(0);
-    assert_eq!(shared(&full, &more), [true, true], "full chunks are left alone");
+    assert_eq!(shared(&full, &more), [true, true], "full chunks are reused");
     let most = target.scrape(&(body.concat() + "new_1 1\nnew_2 2\n")).batches.remove(0);
     assert_eq!(shared(&more, &most), [true, true, false]);
     assert_eq!(most.layout.chunks().len(), 3);
 }
 
 #[test]
-fn a_new_series_among_shuffled_ones_is_found_again() {
+fn new_series_among_shuffled_lines_is_cached() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 2\nc 3\n");
     let scraped = target.scrape("c 3\nd 4\na 1\nb 2\n");
@@ -122,7 +122,7 @@ fn a_new_series_among_shuffled_ones_is_found_again() {
 }
 
 #[test]
-fn chunks_don_t_crumble_for_ever() {
+fn chunk_fragmentation_is_bounded() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 1500);
     target.scrape(&body.concat());
@@ -135,23 +135,23 @@ fn chunks_don_t_crumble_for_ever() {
     }
     let chunks = target.series.layout().chunks().len();
     let needed = body.len().div_ceil(model::MAX_CHUNK_SERIES);
-    assert!(chunks <= 8 * needed + 8, "{chunks} chunks where {needed} would do");
+    assert!(chunks <= 8 * needed + 8, "{chunks} chunks, but only {needed} are needed");
 }
 
 #[test]
-fn inherited_series_that_don_t_come_get_markers() {
+fn missing_inherited_series_get_stale_markers() {
     let mut before = Target::new(Rules::default());
     before.scrape("a 1\nb 2\nc{x=\"y\"} 3\n");
     let mut after = Target::new(Rules::default());
     after.series.inherit(before.series.live(), 0);
-    assert_eq!(after.series.live().len(), 3, "handed on as it is before the first scrape");
+    assert_eq!(after.series.live().len(), 3, "inherited series are live before the first scrape");
     let scraped = after.scrape("a 1\nd 4\n");
     assert_eq!(lines(&scraped.batches), ["a @1000 1", "d @1000 4", "b @1000 stale", "c x=y @1000 stale"]);
     assert_eq!(lines(&after.scrape("a 1\nd 4\n").batches), ["a @2000 1", "d @2000 4"]);
 }
 
 #[test]
-fn inherited_series_end_with_a_failed_first_scrape() {
+fn failed_first_scrape_marks_inherited_series_stale() {
     let mut before = Target::new(Rules::default());
     before.scrape("a 1\n");
     let mut after = Target::new(Rules::default());

@@ -20,11 +20,11 @@ fn names(scraped: &Scraped) -> String {
 }
 
 #[test]
-fn a_classic_histogram_becomes_one_series() {
+fn classic_histogram_becomes_one_series() {
     let mut target = converting(false);
     let first = target.scrape(&body(3, 5));
     assert_eq!(names(&first), "a h b");
-    assert_eq!(first.counts.scraped, 3, "what is hidden is not counted, as in Prometheus");
+    assert_eq!(first.counts.scraped, 3, "as in Prometheus, converted lines are not counted");
     for count in 6..10 {
         let scraped = target.scrape(&body(3, count));
         assert!(Arc::ptr_eq(&scraped.batches[0].layout, &first.batches[0].layout));
@@ -40,7 +40,7 @@ fn a_classic_histogram_becomes_one_series() {
 }
 
 #[test]
-fn the_classic_series_may_stay() {
+fn keep_classic_retains_classic_series() {
     let mut target = converting(true);
     for _ in 0..3 {
         assert_eq!(names(&target.scrape(&body(3, 5))), "a h_bucket h_bucket h_sum h_count h b");
@@ -48,7 +48,7 @@ fn the_classic_series_may_stay() {
 }
 
 #[test]
-fn the_converted_series_knows_its_family() {
+fn converted_series_has_family_metadata() {
     let mut target = converting(false);
     target.series.set_rules(Arc::new(Rules { honor_metadata: true, ..Rules::clone(target.series.rules()) }));
     for _ in 0..3 {
@@ -60,7 +60,7 @@ fn the_converted_series_knows_its_family() {
 }
 
 #[test]
-fn a_histogram_that_can_t_be_converted_is_counted_and_ends() {
+fn failed_conversion_is_counted_and_marked_stale() {
     let mut target = converting(false);
     target.scrape(&body(3, 5));
     let scraped = target.scrape(&body(7, 5));
@@ -69,7 +69,7 @@ fn a_histogram_that_can_t_be_converted_is_counted_and_ends() {
 }
 
 #[test]
-fn a_failed_scrape_does_no_harm() {
+fn failed_scrape_keeps_conversion_state() {
     let mut target = converting(false);
     let first = target.scrape(&body(3, 5));
     target.fail(&format!("{}!\n", body(3, 6)));
@@ -83,7 +83,7 @@ fn a_failed_scrape_does_no_harm() {
 }
 
 #[test]
-fn the_state_that_converting_needs_is_counted() {
+fn heap_bytes_include_conversion_state() {
     let mut plain = Target::new(Rules::default());
     let mut converted = converting(false);
     let numbered =

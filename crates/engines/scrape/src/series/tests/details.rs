@@ -30,7 +30,7 @@ fn exemplar(trace: &str, timestamp: Option<i64>) -> Exemplar {
 }
 
 impl Target {
-    /// Runs a scrape in which `tell` makes the visitor calls. It receives the rows of the series in `body`,
+    /// Runs a scrape in which a closure makes the visitor calls. It receives the rows of the series in `body`,
     /// in order. The samples in `body` are ignored.
     fn tell(&mut self, body: &str, tell: impl FnOnce(&mut Teller<'_, '_>, &[u32])) -> Scraped {
         self.now += 1000;
@@ -102,7 +102,7 @@ fn traces(batch: &Batch) -> Vec<(u32, String)> {
 }
 
 #[test]
-fn a_histogram_stands_where_its_series_stands() {
+fn histogram_is_stored_at_its_series_row() {
     let mut target = Target::new(Rules::default());
     let scraped = target.tell("a 0\nh 0\nb 0\n", |visit, rows| {
         visit.sample(rows[0], 1.0, None);
@@ -117,7 +117,7 @@ fn a_histogram_stands_where_its_series_stands() {
 }
 
 #[test]
-fn a_histogram_ends_with_the_marker_of_a_float() {
+fn histogram_goes_stale_with_float_marker() {
     let mut target = Target::new(Rules::default());
     target.tell("h 0\n", |visit, rows| visit.histogram(rows[0], histogram(7), None));
     let scraped = target.scrape("a 1\n");
@@ -126,7 +126,7 @@ fn a_histogram_ends_with_the_marker_of_a_float() {
 }
 
 #[test]
-fn a_sum_that_is_no_number_is_no_marker() {
+fn nan_sum_is_not_a_stale_marker() {
     let mut target = Target::new(Rules::default());
     for bits in [model::stale::STALE_NAN_BITS, 0x7ff8_dead_dead_dead] {
         let sum = f64::from_bits(bits);
@@ -139,7 +139,7 @@ fn a_sum_that_is_no_number_is_no_marker() {
 }
 
 #[test]
-fn details_follow_series_that_are_found_among_others() {
+fn details_follow_reordered_series() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 1\nd 1\n");
     let scraped = target.tell("c 0\nb 0\nd 0\n", |visit, rows| {
@@ -158,7 +158,7 @@ fn details_follow_series_that_are_found_among_others() {
 }
 
 #[test]
-fn samples_that_are_refused_take_their_details_with_them() {
+fn rejected_samples_drop_their_details() {
     let mut target = Target::new(Rules::default());
     let scraped = target.tell("a 0\nb 0\nc 0\n", |visit, rows| {
         for row in rows {
@@ -169,13 +169,13 @@ fn samples_that_are_refused_take_their_details_with_them() {
     });
     let batch = &scraped.batches[0];
     assert_eq!((batch.len(), scraped.counts.out_of_bounds), (2, 1));
-    assert_eq!(details(batch).histogram(1), Some(&histogram(2)), "of the series that has taken the place");
+    assert_eq!(details(batch).histogram(1), Some(&histogram(2)), "row 1 now holds the next series");
     assert_eq!(traces(batch), [(0, "0".to_owned()), (1, "2".to_owned())]);
     assert_eq!(details(batch).created[..], [(0, 1), (1, 1)]);
 }
 
 #[test]
-fn exemplars_are_handed_on_once() {
+fn exemplars_are_forwarded_once() {
     let mut target = Target::new(Rules::default());
     let mut scrape = |body: &str, timestamp: i64| {
         let tell = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
@@ -190,13 +190,13 @@ fn exemplars_are_handed_on_once() {
     };
     assert_eq!(scrape("a 0\nb 0\n", 500), (Some(1), 0));
     assert_eq!(scrape("a 0\nb 0\n", 500), (None, 0));
-    assert_eq!(scrape("new 0\nb 0\n", 500), (None, 0), "also when the rows are others");
+    assert_eq!(scrape("new 0\nb 0\n", 500), (None, 0), "deduplication survives a layout change");
     assert_eq!(scrape("new 0\nb 0\n", 400), (None, 1));
     assert_eq!(scrape("new 0\nb 0\n", 600), (Some(1), 0));
 }
 
 #[test]
-fn exemplars_of_histograms_need_a_time_and_none_may_be_long() {
+fn untimed_histogram_exemplars_and_long_ones_are_dropped() {
     let mut target = Target::new(Rules::default());
     let scraped = target.tell("a 0\nh 0\n", |visit, rows| {
         visit.sample(rows[0], 1.0, None);
@@ -210,7 +210,7 @@ fn exemplars_of_histograms_need_a_time_and_none_may_be_long() {
 }
 
 #[test]
-fn a_failed_scrape_takes_no_exemplar() {
+fn failed_scrape_does_not_record_exemplar() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\n");
     {
@@ -228,7 +228,7 @@ fn a_failed_scrape_takes_no_exemplar() {
 }
 
 #[test]
-fn histograms_of_one_series_at_different_times_are_all_kept() {
+fn histograms_with_distinct_timestamps_are_all_kept() {
     let mut target = Target::new(Rules::default());
     let scraped = target.tell("h 0\na 0\n", |visit, rows| {
         visit.histogram(rows[0], histogram(1), Some(100));
@@ -246,7 +246,7 @@ fn histograms_of_one_series_at_different_times_are_all_kept() {
 }
 
 #[test]
-fn of_a_series_in_two_spellings_the_first_one_counts_with_its_details() {
+fn first_of_duplicate_series_wins_with_its_details() {
     let mut target = Target::new(Rules::default());
     let tell = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
         for (row, n) in rows.iter().zip(1..) {
@@ -263,13 +263,13 @@ fn of_a_series_in_two_spellings_the_first_one_counts_with_its_details() {
     assert_eq!(
         details(&scraped.batches[0]).histograms[..],
         [(0, histogram(1)), (1, histogram(2))],
-        "all spelt anew"
+        "all series texts changed"
     );
     assert_eq!(scraped.counts.added, 0);
 }
 
 #[test]
-fn beyond_the_sample_limit_nothing_is_kept() {
+fn details_beyond_sample_limit_are_not_stored() {
     let mut target = Target::new(Rules { sample_limit: 1, ..Rules::default() });
     let mut session = target.series.begin(1000, Format::PrometheusText, &mut target.scratch);
     session.feed(b"a 1\n").unwrap();
@@ -282,7 +282,7 @@ fn beyond_the_sample_limit_nothing_is_kept() {
 }
 
 #[test]
-fn counting_that_begins_is_marked_with_a_zero_once() {
+fn start_time_yields_one_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
     let mut scrape = |created: i64| {
         let scraped = target.tell("a 0\nc 0\nh 0\n", |visit, rows| {
@@ -299,14 +299,14 @@ fn counting_that_begins_is_marked_with_a_zero_once() {
     assert_eq!(first, ["c @500 0", "h @500 0", "a @1000 1", "c @1000 2", "h @1000 3"]);
     assert_eq!(histograms[..], [(1, emptied(&histogram(3)))]);
     assert_eq!(histograms[0].1.reset_hint, ResetHint::Yes);
-    assert_eq!(scrape(500).0.len(), 3, "it has had its zero");
+    assert_eq!(scrape(500).0.len(), 3, "the zero sample is not repeated");
     assert_eq!(scrape(2500).0[..2], ["c @2500 0", "h @2500 0"], "a reset since the last scrape");
     assert_eq!(scrape(2500).0.len(), 3);
-    assert_eq!(scrape(9999).0.len(), 3, "not later than the sample");
+    assert_eq!(scrape(9999).0.len(), 3, "a start time after the sample is ignored");
 }
 
 #[test]
-fn a_zero_never_comes_before_what_was_sent() {
+fn zero_sample_never_precedes_forwarded_samples() {
     let created = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
         visit.sample(rows[0], 1.0, None);
         visit.created(rows[0], 1200);
@@ -315,14 +315,18 @@ fn a_zero_never_comes_before_what_was_sent() {
     let mut target = Target::new(rules());
     target.scrape("c 1\n");
     target.scrape("");
-    assert_eq!(lines(&target.tell("c 0\n", created).batches), ["c @3000 1"], "its marker is later than 1200");
+    assert_eq!(
+        lines(&target.tell("c 0\n", created).batches),
+        ["c @3000 1"],
+        "the stale marker is later than 1200"
+    );
     let mut after = Target::new(rules());
     after.series.inherit(target.series.live(), 1500);
     after.now = 2000;
     assert_eq!(
         lines(&after.tell("c 0\n", created).batches),
         ["c @3000 1"],
-        "the node before has written later than that"
+        "the previous owner wrote a later sample"
     );
     let mut timed = Target::new(rules());
     timed.tell("c 0\n", |visit, rows| visit.sample(rows[0], 1.0, Some(1300)));
@@ -343,11 +347,15 @@ fn a_zero_never_comes_before_what_was_sent() {
     assert_eq!(
         lines(&scraped.batches),
         ["c @1400 0", "c @1500 1"],
-        "its own last sample counts, not that of a series which is gone"
+        "only the series' own last sample applies"
     );
     let mut off = Target::new(Rules::default());
     off.now = 5000;
-    assert_eq!(lines(&off.tell("c 0\n", created).batches), ["c @6000 1"], "only if it is asked for");
+    assert_eq!(
+        lines(&off.tell("c 0\n", created).batches),
+        ["c @6000 1"],
+        "zero samples are disabled by default"
+    );
 }
 
 #[test]

@@ -3,24 +3,21 @@
 use super::*;
 
 #[test]
-fn a_parse_error_keeps_nothing_and_ends_all_series() {
+fn parse_error_discards_samples_and_marks_series_stale() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape("a 1\nb 2\n");
     let (error, stale) = target.fail("a 1\nnew 1\nb 2\nc{\n");
-    assert_eq!(
-        error.to_string(),
-        "the target's answer can't be parsed: line 4: expected a label name in \"c{\""
-    );
+    assert_eq!(error.to_string(), "failed to parse the response: line 4: expected a label name in \"c{\"");
     assert_eq!(stale, ["a @2000 stale", "b @2000 stale"]);
-    assert!(target.fail("!").1.is_empty(), "and they end once");
+    assert!(target.fail("!").1.is_empty(), "series are marked stale only once");
     let back = target.scrape("a 3\nb 4\n");
     assert_eq!(lines(&back.batches), ["a @4000 3", "b @4000 4"]);
     assert!(Arc::ptr_eq(&back.batches[0].layout, &first.batches[0].layout));
-    assert_eq!(back.counts.added, 0, "series that come again after a failure are not new");
+    assert_eq!(back.counts.added, 0, "series that return after a failure are not new");
 }
 
 #[test]
-fn series_that_vanish_while_scrapes_fail_are_not_ended_twice() {
+fn series_vanishing_during_failures_go_stale_once() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 2\n");
     target.fail("!");
@@ -28,7 +25,7 @@ fn series_that_vanish_while_scrapes_fail_are_not_ended_twice() {
 }
 
 #[test]
-fn a_dropped_session_changes_nothing() {
+fn dropped_session_leaves_state_unchanged() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\n");
     {
@@ -39,7 +36,7 @@ fn a_dropped_session_changes_nothing() {
 }
 
 #[test]
-fn more_samples_than_the_limit_fail_the_scrape() {
+fn sample_limit_fails_scrape() {
     let mut target = Target::new(Rules { sample_limit: 3, ..Rules::default() });
     assert_eq!(
         target.scrape("a 1\nb 1\nc 1\na 1\n").counts.scraped,
@@ -81,15 +78,15 @@ fn label_limits_fail_the_scrape() {
 }
 
 #[test]
-fn wrong_names_cost_only_their_series() {
+fn invalid_names_drop_only_their_series() {
     let mut target = Target::new(Rules::default());
     target.scrape("good 1\n");
     for (body, text) in [
         ("{\"a.b\"} 1\n", "invalid metric name or label names: {__name__=\"a.b\", job=\"j\"}"),
         (" a 1\n", "invalid metric name or label names: {__name__=\" a\", job=\"j\"}"),
         ("{\"\"} 1\n", "missing metric name (__name__ label)"),
-        ("a{x=\"1\",x=\"2\"} 1\n", "series a{x=\"1\",x=\"2\"}: label \"x\" occurs twice"),
-        ("a{__name__=\"b\"} 1\n", "series a{__name__=\"b\"}: label \"__name__\" occurs twice"),
+        ("a{x=\"1\",x=\"2\"} 1\n", "series a{x=\"1\",x=\"2\"}: duplicate label \"x\""),
+        ("a{__name__=\"b\"} 1\n", "series a{__name__=\"b\"}: duplicate label \"__name__\""),
     ] {
         // The second time its text is known; the third time a new series has changed the layout.
         for more in ["", "", "other 1\n"] {
@@ -97,7 +94,7 @@ fn wrong_names_cost_only_their_series() {
             assert!(lines(&scraped.batches)[0].starts_with("good @"), "{body}");
             assert_eq!(
                 (scraped.counts.invalid, scraped.bad.unwrap().to_string()),
-                (1, format!("1 sample is dropped: {text}"))
+                (1, format!("dropped 1 sample: {text}"))
             );
         }
         assert!(target.scrape("good 1\n").bad.is_none());
@@ -107,9 +104,9 @@ fn wrong_names_cost_only_their_series() {
 }
 
 #[test]
-fn the_end_of_a_target_ends_its_series_once() {
+fn ending_target_marks_series_stale_once() {
     let mut target = Target::new(Rules::default());
-    assert!(target.series.end(500).is_empty(), "there are none yet");
+    assert!(target.series.end(500).is_empty(), "the target has no series yet");
     target.scrape("a 1\nb 2\n");
     assert_eq!(target.series.live().len(), 2);
     assert_eq!(lines(&target.series.end(1500)), ["a @1500 stale", "b @1500 stale"]);
@@ -118,7 +115,7 @@ fn the_end_of_a_target_ends_its_series_once() {
 }
 
 #[test]
-fn new_series_have_a_bound_of_memory_and_known_ones_have_none() {
+fn memory_limit_applies_only_to_new_series() {
     let body = plain("m", 5000).concat();
     let mut target = Target::new(Rules::default());
     let mut scrape = |max: usize| {

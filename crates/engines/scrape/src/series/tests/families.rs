@@ -21,7 +21,7 @@ fn told(target: &Target) -> Vec<String> {
 }
 
 #[test]
-fn series_know_their_families() {
+fn series_get_family_metadata() {
     let mut target = honouring();
     target.scrape(
         "x 1\n# HELP a Help \\\\ a.\n# TYPE a counter\na_total 1\na_created 2\n# TYPE h histogram\nh_bucket{le=\"1\"} 0\nh_sum 0\n",
@@ -37,7 +37,7 @@ fn series_know_their_families() {
 }
 
 #[test]
-fn nothing_is_kept_unless_metadata_are_honoured() {
+fn metadata_is_dropped_without_honor_metadata() {
     let mut target = Target::new(Rules::default());
     for _ in 0..2 {
         target.scrape("# HELP a Help.\n# TYPE a gauge\na 1\n");
@@ -49,7 +49,7 @@ const BODY: &str =
     "# HELP a Help a.\n# TYPE a gauge\na{x=\"1\"} 1\na{x=\"2\"} 2\n# HELP b Help b.\n# TYPE b counter\nb 3\n";
 
 #[test]
-fn what_is_told_again_makes_no_new_layout() {
+fn unchanged_metadata_keeps_layout() {
     let mut target = honouring();
     let first = target.scrape(BODY);
     for _ in 0..4 {
@@ -59,7 +59,7 @@ fn what_is_told_again_makes_no_new_layout() {
 }
 
 #[test]
-fn what_changes_replaces_the_chunks_concerned_and_no_series() {
+fn changed_metadata_replaces_only_affected_chunks() {
     let mut target = honouring();
     let body = |help: &str| {
         let series: String = (0..1000).map(|n| format!("a{{x=\"{n}\"}} {n}\n")).collect();
@@ -70,7 +70,11 @@ fn what_changes_replaces_the_chunks_concerned_and_no_series() {
     for (rounds, help) in [(0, "New."), (3, "Newer."), (3, "New.")] {
         (0..rounds).for_each(|_| drop(target.scrape(&body(told(&target)[1000].rsplit('"').nth(1).unwrap()))));
         let scraped = target.scrape(&body(help));
-        assert_eq!((scraped.counts.added, scraped.batches.len()), (0, 1), "no series is new, and none ends");
+        assert_eq!(
+            (scraped.counts.added, scraped.batches.len()),
+            (0, 1),
+            "no series is added or marked stale"
+        );
         let layout = &scraped.batches[0].layout;
         assert!(Arc::ptr_eq(&layout.chunks()[0], &first.layout.chunks()[0]));
         assert!(!Arc::ptr_eq(&layout.chunks()[1], &first.layout.chunks()[1]));
@@ -83,7 +87,7 @@ fn what_changes_replaces_the_chunks_concerned_and_no_series() {
 }
 
 #[test]
-fn a_text_that_comes_back_is_not_taken_for_the_one_between() {
+fn reverted_help_text_is_detected() {
     let mut target = honouring();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     target.scrape(&BODY.replace("Help b.", "Other."));
@@ -93,7 +97,7 @@ fn a_text_that_comes_back_is_not_taken_for_the_one_between() {
 }
 
 #[test]
-fn comments_that_come_in_pieces_are_one_story() {
+fn chunked_comments_form_one_metadata_block() {
     let mut target = honouring();
     (0..3).for_each(|_| drop(target.scrape("# TYPE a counter\na 1\n")));
     // In two pieces: the first ends in the HELP line, and the second begins with a line that is known.
@@ -102,7 +106,7 @@ fn comments_that_come_in_pieces_are_one_story() {
 }
 
 #[test]
-fn a_type_that_other_series_part_from_its_known_help_is_kept() {
+fn type_separated_from_cached_help_is_kept() {
     let mut target = honouring();
     (0..2).for_each(|_| drop(target.scrape("# HELP b Help b.\nb 1\n# HELP c Help c.\nc 1\n")));
     target.scrape("# TYPE b gauge\na 1\n# HELP b Help b.\nb 1\n");
@@ -110,7 +114,7 @@ fn a_type_that_other_series_part_from_its_known_help_is_kept() {
 }
 
 #[test]
-fn a_help_alone_is_not_recognised_as_what_it_said_with_a_type_before_other_series() {
+fn lone_help_does_not_restore_earlier_type() {
     let mut target = honouring();
     (0..2).for_each(|_| drop(target.scrape("# TYPE b gauge\na 1\n# HELP b Help b.\nb 1\n")));
     target.scrape("a 1\n# HELP b Help b.\nb 1\n");
@@ -118,7 +122,7 @@ fn a_help_alone_is_not_recognised_as_what_it_said_with_a_type_before_other_serie
 }
 
 #[test]
-fn a_failed_scrape_changes_nothing() {
+fn failed_scrape_keeps_metadata() {
     let mut target = honouring();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     let before = told(&target);
@@ -127,7 +131,7 @@ fn a_failed_scrape_changes_nothing() {
 }
 
 #[test]
-fn new_series_behind_comments_that_were_recognised_know_their_family() {
+fn new_series_after_cached_comments_get_metadata() {
     let mut target = honouring();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     target.scrape(&BODY.replace("a{x=\"1\"} 1\n", "a{x=\"0\"} 0\na{x=\"1\"} 1\nother 1\n"));
@@ -136,7 +140,7 @@ fn new_series_behind_comments_that_were_recognised_know_their_family() {
 }
 
 #[test]
-fn families_without_series_are_not_taken_for_those_of_their_neighbours() {
+fn empty_family_does_not_apply_to_neighbors() {
     let mut target = honouring();
     let body = "# TYPE h histogram\nb 1\n# TYPE c gauge\nc 1\n";
     (0..4).for_each(|_| drop(target.scrape(body)));
@@ -146,7 +150,7 @@ fn families_without_series_are_not_taken_for_those_of_their_neighbours() {
 }
 
 #[test]
-fn series_in_another_order_keep_what_is_said_of_them() {
+fn reordered_series_keep_metadata() {
     let mut target = honouring();
     let family = |n: usize, help: &str| {
         format!("# HELP m{n} {help}\n# TYPE m{n} gauge\nm{n}{{x=\"1\"}} 1\nm{n}{{x=\"2\"}} 2\n")
@@ -169,18 +173,18 @@ fn series_in_another_order_keep_what_is_said_of_them() {
 }
 
 #[test]
-fn type_labels_follow_the_type_and_a_later_type_changes_no_series() {
+fn type_change_does_not_relabel_known_series() {
     let mut target = Target::new(Rules { type_and_unit_labels: true, ..Rules::default() });
     let body = "a 1\n# TYPE b counter\nb 2\n";
     for round in 1..4 {
         let expected = [format!("a @{round}000 1"), format!("b __type__=counter @{round}000 2")];
         assert_eq!(lines(&target.scrape(body).batches), expected);
     }
-    assert_eq!(told(&target), ["a", "b"], "and metadata are another matter");
+    assert_eq!(told(&target), ["a", "b"], "type labels do not enable metadata");
     // This matches Prometheus, whose cache is keyed by the series text.
     assert_eq!(lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\n").batches)[1], "b __type__=counter @4000 2");
     let labels = lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\nc 3\n").batches);
-    assert_eq!(labels[2], "c __type__=gauge @5000 3", "whatever family the type was for");
+    assert_eq!(labels[2], "c __type__=gauge @5000 3", "the last type applies regardless of its family");
 }
 
 /// One line of a body.
@@ -255,7 +259,7 @@ fn body() -> impl Strategy<Value = Vec<Line>> {
 
 proptest! {
     #[test]
-    fn what_is_known_is_what_a_plain_model_says(
+    fn metadata_matches_reference_model(
         bodies in prop::collection::vec(body(), 1..4),
         order in prop::collection::vec(0_usize..4, 1..12),
     ) {

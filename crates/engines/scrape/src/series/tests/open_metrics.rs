@@ -14,7 +14,7 @@ const BODY: &str =
     "# HELP c Help \\\"c\\\".\n# TYPE c counter\n# UNIT c_seconds seconds\nc_seconds_total 1\n# EOF\n";
 
 #[test]
-fn a_body_must_have_its_end() {
+fn body_requires_eof() {
     let mut target = Target::new(Rules::default());
     assert_eq!(lines(&target.open("a 1\n# EOF\n").batches), ["a @1000 1"]);
     assert!(matches!(target.try_read(Format::OpenMetrics, b"a 1\n"), Err((SeriesError::Syntax(_), _))));
@@ -23,7 +23,7 @@ fn a_body_must_have_its_end() {
 }
 
 #[test]
-fn exemplars_come_with_their_samples_and_once() {
+fn exemplars_are_forwarded_once_with_their_samples() {
     let mut target = Target::new(Rules::default());
     let body = |trace: &str, time: &str| {
         format!("# TYPE c counter\na 1\nc_total 2 # {{trace_id=\"{trace}\"}} 0.5{time}\n# EOF\n")
@@ -52,7 +52,7 @@ fn exemplars_come_with_their_samples_and_once() {
 }
 
 #[test]
-fn created_lines_are_series_unless_zeros_are_made_of_them() {
+fn created_lines_are_series_unless_start_zeros() {
     let body = "# TYPE c counter\nc_total 5\nc_created 0.5\n# EOF\n";
     let mut plain = Target::new(Rules::default());
     assert_eq!(lines(&plain.open(body).batches), ["c_total @1000 5", "c_created @1000 0.5"]);
@@ -64,7 +64,7 @@ fn created_lines_are_series_unless_zeros_are_made_of_them() {
 }
 
 #[test]
-fn help_and_unit_are_read_as_open_metrics_writes_them() {
+fn help_and_unit_use_open_metrics_escaping() {
     let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
     let body = "# HELP c_seconds Help \\\"c\\\".\n# TYPE c_seconds counter\n# UNIT c_seconds seconds\nc_seconds_total 1\n# EOF\n";
     for _ in 0..3 {
@@ -75,11 +75,14 @@ fn help_and_unit_are_read_as_open_metrics_writes_them() {
             ("c_seconds", MetricType::Counter, "Help \"c\".", "seconds")
         );
     }
-    assert!(target.try_read(Format::OpenMetrics, BODY.as_bytes()).is_ok(), "whatever the family");
+    assert!(
+        target.try_read(Format::OpenMetrics, BODY.as_bytes()).is_ok(),
+        "a unit of another family is accepted"
+    );
 }
 
 #[test]
-fn infos_and_state_sets_know_their_families() {
+fn infos_and_state_sets_get_family_metadata() {
     let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
     target
         .open("# TYPE i info\ni_info{a=\"1\"} 1\n# TYPE s stateset\ns{s=\"on\"} 1\ns{s=\"off\"} 0\n# EOF\n");
@@ -88,7 +91,7 @@ fn infos_and_state_sets_know_their_families() {
 }
 
 #[test]
-fn type_and_unit_are_labels_if_they_are_wanted() {
+fn type_and_unit_become_labels_when_enabled() {
     let mut target = Target::new(Rules { type_and_unit_labels: true, ..Rules::default() });
     let body =
         "# TYPE c_seconds counter\n# UNIT c_seconds seconds\nc_seconds_total 1\n# TYPE b gauge\nb 2\n# EOF\n";
@@ -103,7 +106,7 @@ fn type_and_unit_are_labels_if_they_are_wanted() {
 }
 
 #[test]
-fn what_one_format_takes_is_not_taken_for_known_in_another() {
+fn format_change_invalidates_cached_texts() {
     let mut target = Target::new(Rules::default());
     let body = "# TYPE a untyped\na { x=\"1\" } 1\n";
     (0..3).for_each(|_| drop(target.scrape(body)));
@@ -113,7 +116,7 @@ fn what_one_format_takes_is_not_taken_for_known_in_another() {
 }
 
 #[test]
-fn converted_histograms_have_the_exemplars_and_start_times_of_their_lines() {
+fn converted_histograms_keep_exemplars_and_start_times() {
     let histograms = crate::series::HistogramForms { convert_classic: true, ..Default::default() };
     let mut target = Target::new(Rules { histograms, start_zeros: true, ..Rules::default() });
     let body = "# TYPE h histogram\nh_bucket{le=\"1\"} 1 # {t=\"x\"} 0.5 2.5\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\nh_created 0.5\n# EOF\n";

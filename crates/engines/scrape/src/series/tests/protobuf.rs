@@ -73,7 +73,7 @@ fn histograms(batch: &Batch) -> Vec<(u32, Histogram)> {
 }
 
 #[test]
-fn what_a_message_says_comes_with_the_batch() {
+fn batch_contains_histograms_exemplars_and_metadata() {
     let mut target = Target::new(Rules { honor_metadata: true, ..native() });
     let families = [gauge("a", 1.0), counter("c_total", 2.0, 0), histogram("h"), gauge("b", 3.0)];
     let scraped = target.read(&families);
@@ -94,12 +94,16 @@ fn what_a_message_says_comes_with_the_batch() {
         let again = target.read(&families);
         assert!(Arc::ptr_eq(&again.batches[0].layout, &scraped.batches[0].layout));
         let details = again.batches[0].details.clone().unwrap();
-        assert_eq!((details.histograms.len(), details.exemplars.len()), (1, 0), "exemplars come once");
+        assert_eq!(
+            (details.histograms.len(), details.exemplars.len()),
+            (1, 0),
+            "exemplars are forwarded once"
+        );
     }
 }
 
 #[test]
-fn which_forms_of_a_histogram_come_is_the_rules_choice() {
+fn rules_select_histogram_forms() {
     let forms = |native, keep_classic, convert_classic| {
         let histograms = HistogramForms { native, keep_classic, convert_classic };
         let mut target = Target::new(Rules { histograms, ..Rules::default() });
@@ -128,7 +132,7 @@ fn histograms_of(scraped: &Scraped) -> Vec<Histogram> {
 }
 
 #[test]
-fn histograms_are_made_as_coarse_as_they_have_to_be() {
+fn histogram_resolution_is_reduced_to_limits() {
     let reduced = |rules: Rules| histograms_of(&Target::new(rules).read(&[histogram("h")])).remove(0);
     let limited = reduced(Rules { bucket_limit: 4, ..native() });
     assert_eq!((limited.schema, limited.counts.buckets()), (2, 4));
@@ -139,13 +143,13 @@ fn histograms_are_made_as_coarse_as_they_have_to_be() {
     assert_eq!(
         reduced(Rules { max_schema: 1, bucket_limit: 4, ..native() }).schema,
         1,
-        "the factor comes first"
+        "the schema limit applies first"
     );
     assert_eq!(reduced(Rules { bucket_limit: 8, ..native() }).schema, 3);
 }
 
 #[test]
-fn a_histogram_that_stays_too_fine_fails_the_scrape_at_its_end() {
+fn bucket_limit_fails_scrape_after_parsing() {
     let mut target = Target::new(Rules { bucket_limit: 1, ..native() });
     target.read(&[gauge("a", 1.0)]);
     let custom = HistogramForms { convert_classic: true, ..HistogramForms::default() };
@@ -154,7 +158,7 @@ fn a_histogram_that_stays_too_fine_fails_the_scrape_at_its_end() {
         target.try_read(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0)])).unwrap_err();
     let text =
         "native_histogram_bucket_limit exceeded (series: {__name__=\"h\", job=\"j\"}, buckets: 2, limit: 1)";
-    assert_eq!((error.to_string(), counts.scraped), (text.to_owned(), 2), "and everything was counted");
+    assert_eq!((error.to_string(), counts.scraped), (text.to_owned(), 2), "all samples are counted");
     let mut both = Target::new(Rules { sample_limit: 1, ..Rules::clone(target.series.rules()) });
     let (error, _) = both
         .try_read(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0), gauge("b", 1.0)]))
@@ -163,7 +167,7 @@ fn a_histogram_that_stays_too_fine_fails_the_scrape_at_its_end() {
 }
 
 #[test]
-fn a_histogram_that_contradicts_itself_costs_only_its_sample() {
+fn invalid_histogram_drops_only_its_sample() {
     let mut target = Target::new(native());
     let mut wrong = histogram("h");
     wrong.metric[0].histogram.as_mut().unwrap().sample_count = 7;
@@ -178,12 +182,12 @@ fn a_histogram_that_contradicts_itself_costs_only_its_sample() {
         );
         let text =
             "series {__name__=\"h\", job=\"j\"}: 8 observations found in buckets, but the Count field is 7";
-        assert_eq!(scraped.bad.unwrap().to_string(), format!("1 sample is dropped: {text}"));
+        assert_eq!(scraped.bad.unwrap().to_string(), format!("dropped 1 sample: {text}"));
     }
 }
 
 #[test]
-fn a_target_that_changes_its_format_keeps_its_series() {
+fn format_change_keeps_series() {
     let mut target = Target::new(Rules { honor_metadata: true, ..native() });
     let families = [gauge("a", 1.0), gauge("b", 2.0)];
     let text = "# HELP a Help a.\n# TYPE a gauge\na 1\n# HELP b Help b.\n# TYPE b gauge\nb 2\n";
@@ -200,7 +204,7 @@ fn a_target_that_changes_its_format_keeps_its_series() {
 }
 
 #[test]
-fn start_times_mark_the_beginning_with_a_zero() {
+fn start_time_yields_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..native() });
     target.now = 100_000;
     let scraped = target.read(&[counter("c_total", 5.0, 99)]);
@@ -210,15 +214,15 @@ fn start_times_mark_the_beginning_with_a_zero() {
 }
 
 #[test]
-fn what_is_no_message_fails_the_scrape() {
+fn invalid_protobuf_fails_scrape() {
     let mut target = Target::new(native());
     let (error, _) = target.try_read(Format::Protobuf, b"a 1\nb 2\n").unwrap_err();
     assert!(matches!(error, SeriesError::Protobuf(_)), "{error}");
-    assert!(error.to_string().starts_with("the target's answer can't be parsed: "), "{error}");
+    assert!(error.to_string().starts_with("failed to parse the response: "), "{error}");
 }
 
 #[test]
-fn histograms_and_exemplars_have_a_bound_of_memory_too() {
+fn memory_limit_applies_to_histograms_and_exemplars() {
     let families: Vec<MetricFamily> = (0..100).map(|n| histogram(&format!("h{n}"))).collect();
     let counters: Vec<MetricFamily> = (0..100).map(|n| counter(&format!("c{n}"), 1.0, 0)).collect();
     let mut target = Target::new(native());
@@ -234,7 +238,11 @@ fn histograms_and_exemplars_have_a_bound_of_memory_too() {
                 .feed(&body(&families))
                 .and_then(|()| session.finish().map(drop).map_err(|(error, _)| error))
         };
-        assert_eq!(scrape(4000), Err(SeriesError::Memory { limit: 4000 }), "though no series is new");
+        assert_eq!(
+            scrape(4000),
+            Err(SeriesError::Memory { limit: 4000 }),
+            "the limit applies without new series"
+        );
         assert_eq!(scrape(1_000_000), Ok(()));
     }
 }

@@ -65,7 +65,7 @@ fn body() -> impl Strategy<Value = Body> {
 
 proptest! {
     #[test]
-    fn scrapes_bring_what_the_plain_model_says(
+    fn scrapes_match_reference_model(
         bodies in prop::collection::vec((body(), any::<bool>()), 1..12),
         spellings in prop::collection::vec(any::<u8>(), 80),
     ) {

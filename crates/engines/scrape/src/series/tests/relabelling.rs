@@ -13,7 +13,7 @@ fn filter(action: Action, label: &str, regex: &str) -> Config {
 }
 
 #[test]
-fn series_are_edited_and_left_out_scrape_after_scrape() {
+fn relabeling_applies_on_every_scrape() {
     let mut target = Target::new(rules(vec![
         filter(Action::Drop, "__name__", "go_.*"),
         Config { regex: "pod".to_owned(), action: Action::LabelDrop, ..Config::default() },
@@ -30,7 +30,7 @@ fn series_are_edited_and_left_out_scrape_after_scrape() {
 }
 
 #[test]
-fn limits_count_what_is_left() {
+fn limits_apply_after_relabeling() {
     let keep = vec![filter(Action::Keep, "__name__", "keep.*")];
     let mut target = Target::new(Rules { sample_limit: 1, ..rules(keep.clone()) });
     assert_eq!(lines(&target.scrape("a 1\nb 1\nkeep 1\nc 1\n").batches), ["keep @1000 1"]);
@@ -41,7 +41,7 @@ fn limits_count_what_is_left() {
 }
 
 #[test]
-fn series_that_become_equal_are_one() {
+fn series_made_equal_by_relabeling_are_deduplicated() {
     let drop = Config { regex: "pod".to_owned(), action: Action::LabelDrop, ..Config::default() };
     let mut target = Target::new(rules(vec![drop]));
     let scraped = target.scrape("x{pod=\"a\"} 1\nx{pod=\"b\"} 2\n");

@@ -6,7 +6,7 @@ use model::stale::NORMAL_NAN_BITS;
 const BODY: &str = "# HELP a Help.\n# TYPE a counter\na{x=\"1\"} 1\na{x=\"2\"} 2\n# TYPE b gauge\nb 3\n";
 
 #[test]
-fn a_scrape_becomes_a_batch_with_the_targets_labels() {
+fn scrape_yields_batch_with_target_labels() {
     let mut target = Target::new(Rules::default());
     let scraped = target.scrape(BODY);
     assert_eq!(lines(&scraped.batches), ["a x=1 @1000 1", "a x=2 @1000 2", "b @1000 3"]);
@@ -16,7 +16,7 @@ fn a_scrape_becomes_a_batch_with_the_targets_labels() {
 }
 
 #[test]
-fn the_same_series_make_the_same_layout() {
+fn unchanged_series_reuse_layout() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape(BODY);
     for round in 2..6 {
@@ -29,7 +29,7 @@ fn the_same_series_make_the_same_layout() {
 }
 
 #[test]
-fn another_order_makes_no_new_layout() {
+fn reordered_series_reuse_layout() {
     let mut target = Target::new(Rules::default());
     let body = plain("m", 1200);
     let first = target.scrape(&body.concat());
@@ -41,13 +41,13 @@ fn another_order_makes_no_new_layout() {
         let shuffled: String = order.iter().map(|line| line.as_str()).collect();
         let again = target.scrape(&shuffled);
         assert!(Arc::ptr_eq(&first.batches[0].layout, &again.batches[0].layout));
-        assert_eq!(first.batches[0].values, again.batches[0].values, "values go to their series");
+        assert_eq!(first.batches[0].values, again.batches[0].values, "values are matched to their series");
         assert_eq!(again.batches.len(), 1);
     }
 }
 
 #[test]
-fn the_index_goes_when_the_order_is_steady_again() {
+fn index_is_freed_when_order_stabilizes() {
     let mut target = Target::new(Rules::default());
     let mut body = plain("m", 100);
     target.scrape(&body.concat());
@@ -63,7 +63,7 @@ fn the_index_goes_when_the_order_is_steady_again() {
 }
 
 #[test]
-fn comments_may_change_without_consequence() {
+fn comment_changes_keep_layout() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape(BODY);
     target.scrape(BODY);
@@ -77,11 +77,14 @@ fn comments_may_change_without_consequence() {
         assert_eq!(again.batches[0].values, first.batches[0].values, "{body}");
         assert!(Arc::ptr_eq(&first.batches[0].layout, &again.batches[0].layout));
     }
-    assert!(target.try_scrape(&BODY.replace("gauge", "gouge")).is_err(), "and wrong ones are found");
+    assert!(
+        target.try_scrape(&BODY.replace("gauge", "gouge")).is_err(),
+        "invalid comments are still detected"
+    );
 }
 
 #[test]
-fn a_type_is_known_to_new_series_behind_comments_that_were_skipped() {
+fn type_from_skipped_comments_applies_to_new_series() {
     let mut target = Target::new(Rules::default());
     let body = "a 1\n# TYPE h histogram\nh_sum 1\n";
     target.scrape(body);
@@ -91,7 +94,7 @@ fn a_type_is_known_to_new_series_behind_comments_that_were_skipped() {
 }
 
 #[test]
-fn every_nan_is_an_ordinary_one() {
+fn nan_values_are_normalized() {
     let mut target = Target::new(Rules::default());
     for _ in 0..2 {
         let scraped = target.scrape("a NaN\nb nan\n");
@@ -100,7 +103,7 @@ fn every_nan_is_an_ordinary_one() {
 }
 
 #[test]
-fn the_first_of_two_samples_counts() {
+fn first_duplicate_sample_wins() {
     let mut target = Target::new(Rules::default());
     for round in 1..4 {
         let scraped = target.scrape("a 1\na 2\nb 3\na 1\n");
@@ -110,7 +113,7 @@ fn the_first_of_two_samples_counts() {
 }
 
 #[test]
-fn two_spellings_of_one_series_are_one_series() {
+fn equivalent_series_texts_are_one_series() {
     let mut target = Target::new(Rules::default());
     let body = "a{x=\"1\",y=\"2\"} 1\na{y=\"2\",x=\"1\"} 2\na{x=\"1\",y=\"2\",z=\"\"} 3\nb 4\n";
     let mut layout = None;
@@ -127,7 +130,7 @@ fn two_spellings_of_one_series_are_one_series() {
 }
 
 #[test]
-fn a_target_that_spells_all_series_anew_keeps_its_layout() {
+fn changed_series_texts_keep_layout() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape("a{x=\"1\"} 1\na{x=\"2\"} 2\nb 3\n");
     for body in ["a{x=\"1\",} 1\na{x=\"2\",} 2\nb{} 3\n", "a { x=\"1\" } 1\na { x=\"2\" } 2\nb 3\n"] {
@@ -142,7 +145,7 @@ fn a_target_that_spells_all_series_anew_keeps_its_layout() {
 }
 
 #[test]
-fn honoured_labels_reach_the_series() {
+fn honor_labels_controls_conflicts() {
     let labels = [("job", "j"), ("x", "target")];
     let mut renamed = Target::with_labels(&labels, Rules::default());
     assert_eq!(lines(&renamed.scrape("a{x=\"own\"} 1\n").batches), ["a exported_x=own x=target @1000 1"]);
@@ -154,7 +157,7 @@ fn honoured_labels_reach_the_series() {
 }
 
 #[test]
-fn a_steady_target_costs_few_bytes_per_series() {
+fn steady_target_uses_few_bytes_per_series() {
     let mut target = Target::new(Rules::default());
     let body = plain("some_metric_with_a_name", 1000).concat();
     for _ in 0..10 {

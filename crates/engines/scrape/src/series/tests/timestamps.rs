@@ -7,7 +7,7 @@ fn tracked() -> Rules {
 }
 
 #[test]
-fn timestamps_are_taken_if_they_are_honoured() {
+fn timestamps_are_used_with_honor_timestamps() {
     let mut target = Target::new(Rules::default());
     assert_eq!(lines(&target.scrape("a 1 500\nb 2\n").batches), ["a @500 1", "b @1000 2"]);
     let mut target = Target::new(Rules { honor_timestamps: false, ..Rules::default() });
@@ -28,7 +28,7 @@ fn series_with_timestamps_get_markers_only_if_tracked() {
 }
 
 #[test]
-fn a_failed_scrape_ends_series_with_timestamps_only_if_tracked() {
+fn failure_marks_timestamped_series_only_if_tracked() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 500\nb 2\n");
     assert_eq!(target.series.live().len(), 1);
@@ -42,7 +42,7 @@ fn a_failed_scrape_ends_series_with_timestamps_only_if_tracked() {
 }
 
 #[test]
-fn the_last_scrape_decides_whether_a_series_has_timestamps() {
+fn last_scrape_determines_staleness_tracking() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 500\n");
     target.scrape("a 1\n");
@@ -50,7 +50,7 @@ fn the_last_scrape_decides_whether_a_series_has_timestamps() {
 }
 
 #[test]
-fn samples_of_one_series_at_different_times_are_all_kept() {
+fn samples_with_distinct_timestamps_are_all_kept() {
     let mut target = Target::new(Rules::default());
     let scraped = target.scrape("a 1 100\nb 5\na 2 200\na 3 300\n");
     assert_eq!(scraped.batches.len(), 2);
@@ -62,7 +62,7 @@ fn samples_of_one_series_at_different_times_are_all_kept() {
 }
 
 #[test]
-fn timestamps_of_a_series_never_go_back() {
+fn out_of_order_timestamps_are_dropped() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape("a 1 500\nb 2\nc 3 500\n");
     let scraped = target.scrape("a 1 499\nb 2\nc 3 501\n");
@@ -72,13 +72,13 @@ fn timestamps_of_a_series_never_go_back() {
     assert_eq!(
         lines(&again.batches),
         ["a @500 1", "b @3000 2", "c @502 3"],
-        "the same time again is no step back"
+        "a repeated timestamp is not out of order"
     );
     assert!(Arc::ptr_eq(&first.batches[0].layout, &again.batches[0].layout));
 }
 
 #[test]
-fn times_within_a_scrape_are_judged_too() {
+fn timestamps_within_one_scrape_are_validated() {
     let mut target = Target::new(Rules::default());
     let scraped = target.scrape("a 1 100\na 2 50\na 1 100\na 3 100\na 4\n");
     assert_eq!(lines(&scraped.batches), ["a @100 1"]);
@@ -90,7 +90,7 @@ fn times_within_a_scrape_are_judged_too() {
 }
 
 #[test]
-fn times_far_in_the_future_are_refused() {
+fn far_future_timestamps_are_rejected() {
     let mut target = Target::new(Rules::default());
     let (near, far) = (1000 + 600_000, 1000 + 600_001);
     let scraped = target.scrape(&format!("a 1 {near}\nb 2 {far}\nc 3\n"));
@@ -99,12 +99,12 @@ fn times_far_in_the_future_are_refused() {
     assert_eq!(
         lines(&target.scrape("b 2 2000\nc 3\n").batches),
         ["b @2000 2", "c @2000 3"],
-        "the series itself is known"
+        "the series is not rejected"
     );
 }
 
 #[test]
-fn new_rows_keep_columns_and_timestamps_together() {
+fn timestamps_follow_rows_into_new_layout() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 10\nb 2\nd 4 40\n");
     let scraped = target.scrape("a 1 11\nc 3 30\nb 2\nd 4 39\nd 5 50\n");
@@ -114,29 +114,33 @@ fn new_rows_keep_columns_and_timestamps_together() {
 }
 
 #[test]
-fn a_timestamp_with_another_value_than_before_is_dropped() {
+fn duplicate_timestamp_with_new_value_is_dropped() {
     let mut target = Target::new(Rules::default());
     target.scrape("odd 1 500\ngood 1\n");
     let first = target.scrape("odd 2 500\ngood 1\n");
     let second = target.scrape("odd 3 500\ngood 1\n");
     assert_eq!(lines(&second.batches), ["good @3000 1"]);
-    assert!(Arc::ptr_eq(&first.batches[0].layout, &second.batches[0].layout), "nothing is built anew for it");
+    assert!(
+        Arc::ptr_eq(&first.batches[0].layout, &second.batches[0].layout),
+        "the filtered layout is reused"
+    );
     assert_eq!(second.counts.duplicates, 1);
-    let told = "1 sample is dropped: series {__name__=\"odd\", job=\"j\"}: it has another value than before and the same timestamp";
+    let told =
+        "dropped 1 sample: series {__name__=\"odd\", job=\"j\"}: duplicate timestamp with a different value";
     assert_eq!(second.bad.unwrap().to_string(), told);
     assert_eq!(
         lines(&target.scrape("odd 1 500\ngood 1\n").batches)[0],
         "odd @500 1",
-        "the same sample again does no harm"
+        "an identical sample is accepted"
     );
     assert_eq!(lines(&target.scrape("odd 4 501\ngood 1\n").batches)[0], "odd @501 4");
 }
 
 #[test]
-fn a_series_whose_timestamps_come_and_go_never_goes_back() {
+fn mixed_explicit_and_implicit_timestamps_stay_ordered() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\n");
-    assert!(lines(&target.scrape("a 2 999\n").batches).is_empty(), "before the last scrape");
+    assert!(lines(&target.scrape("a 2 999\n").batches).is_empty(), "the timestamp precedes the last scrape");
     assert_eq!(lines(&target.scrape("a 3 5000\n").batches), ["a @5000 3"]);
     let scraped = target.scrape("a 4\nb 1\n");
     assert_eq!((lines(&scraped.batches), scraped.counts.out_of_order), (vec!["b @4000 1".to_owned()], 1));
@@ -144,7 +148,7 @@ fn a_series_whose_timestamps_come_and_go_never_goes_back() {
 }
 
 #[test]
-fn what_was_ended_by_a_marker_goes_on_after_it() {
+fn samples_must_follow_stale_marker() {
     let mut target = Target::new(tracked());
     target.scrape("a 1 500\n");
     assert_eq!(target.fail("!").1, ["a @2000 stale"]);
@@ -153,13 +157,13 @@ fn what_was_ended_by_a_marker_goes_on_after_it() {
 }
 
 #[test]
-fn a_series_that_comes_twice_is_named() {
+fn duplicate_series_is_named_in_warning() {
     let mut target = Target::new(Rules::default());
     for body in ["a 1\nb 1\na 2\na 3\n", "a 1\nb 1\na 2\na 3\n", "a 1\nb 1\na{} 2\nc 1\nc 1\n"] {
         let bad = target.scrape(body).bad.unwrap().to_string();
-        let why = "the target exposes it more than once";
+        let why = "exposed more than once by the target";
         assert!(
-            bad.starts_with("2 samples are dropped, the first one: series {__name__=") && bad.ends_with(why),
+            bad.starts_with("dropped 2 samples, first: series {__name__=") && bad.ends_with(why),
             "{bad}"
         );
     }

@@ -173,14 +173,18 @@ impl Bench {
             }
         };
         let waited = tokio::time::timeout(PATIENCE, waiting).await;
-        assert!(waited.is_ok(), "in vain for: {what}; the bad target: {:?}", self.statuses().0);
+        assert!(
+            waited.is_ok(),
+            "timed out waiting for {what}; status of the bad target: {:?}",
+            self.statuses().0
+        );
     }
 
     /// Waits until each healthy target has completed another successful scrape, `times` times.
     pub async fn others_go_on(&self, times: usize) {
         for _ in 0..times {
             let (_, mut waiting) = self.statuses();
-            self.until("the others", |_, good| {
+            self.until("the healthy targets", |_, good| {
                 let has_gone_on = |who: &String, before: &Status| {
                     let now = &good[who];
                     now.health == Health::Up && now.last_scrape > before.last_scrape

@@ -41,10 +41,10 @@ fn events(format: Format, body: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_visitor_with_a_memory_hears_the_same() {
+fn caching_visitor_receives_same_events() {
     for format in [KEPT, SKIPPED] {
         let expected = run(format, [BODY.as_bytes()], DEFAULT_MAX_LINE);
-        assert_eq!((&expected.2, expected.1), (&Ok(()), 1), "one exemplar has a label twice");
+        assert_eq!((&expected.2, expected.1), (&Ok(()), 1), "one exemplar has a duplicate label");
         for size in [1, 40, BODY.len()] {
             let mut parser = Parser::default();
             let mut record = Record { memory: true, ..Record::default() };
@@ -52,16 +52,16 @@ fn a_visitor_with_a_memory_hears_the_same() {
             let learnt = record.learnt.len();
             for round in 0..2 {
                 let got = feed(&mut parser, &mut record, format, BODY.as_bytes().chunks(size));
-                assert_eq!(got, expected, "round {round}, {size} bytes at once");
-                assert_eq!(record.learnt.len(), learnt, "each series is learnt once");
+                assert_eq!(got, expected, "round {round}, chunk size {size}");
+                assert_eq!(record.learnt.len(), learnt, "each series is learned once");
             }
-            assert!(record.skipped > 0, "known runs of comments are skipped");
+            assert!(record.skipped > 0, "cached comment runs are skipped");
         }
     }
 }
 
 #[test]
-fn series_that_were_samples_are_none_when_created_lines_are_skipped() {
+fn skip_created_applies_to_cached_series() {
     let body =
         "# TYPE a counter\na_total 1\na_created 2\n# TYPE b counter\n{\"b\"} 1\n{\"b_created\"} 3\n# EOF\n";
     let mut parser = Parser::default();
@@ -74,7 +74,7 @@ fn series_that_were_samples_are_none_when_created_lines_are_skipped() {
 }
 
 #[test]
-fn known_lines_with_new_ends_are_judged_anew() {
+fn cached_series_with_new_tail_is_revalidated() {
     let mut parser = Parser::default();
     let mut record = Record { memory: true, ..Record::default() };
     let _ = feed(&mut parser, &mut record, KEPT, [&b"a{b=\"c\"} 1\n# EOF\n"[..]]);
@@ -97,7 +97,7 @@ fn known_lines_with_new_ends_are_judged_anew() {
 }
 
 #[test]
-fn comments_that_are_skipped_still_say_whose_start_times_follow() {
+fn skipped_comments_still_set_start_time_family() {
     let body = "# TYPE counter_a counter\ncounter_a_total 1\ncounter_a_created 2\n# HELP b x\n# TYPE b counter\nb_total 1\nb_created 2\n# EOF\n";
     let mut parser = Parser::default();
     let mut record = Record { memory: true, ..Record::default() };
@@ -108,7 +108,7 @@ fn comments_that_are_skipped_still_say_whose_start_times_follow() {
 }
 
 #[test]
-fn a_nul_behind_a_known_help_line_changes_no_verdict() {
+fn nul_after_cached_help_line_keeps_result() {
     for (first, then, good) in [
         ("# HELP a b\na 1\n", "# HELP a b\n\0a 1\n", true),
         ("# TYPE a gauge\na 1\n", "# TYPE a gauge\n\0a 1\n", false),
@@ -121,14 +121,14 @@ fn a_nul_behind_a_known_help_line_changes_no_verdict() {
             assert_eq!(
                 feed(&mut parser, &mut record, KEPT, body.as_bytes().chunks(size)).2.is_ok(),
                 good,
-                "{then:?} by {size}"
+                "{then:?} with chunk size {size}"
             );
         }
     }
 }
 
 #[test]
-fn start_times_wait_for_a_bounded_number_of_samples() {
+fn pending_samples_for_start_times_are_bounded() {
     let told = |samples: usize, value: &str| {
         let lines: String =
             (0..samples).map(|le| format!("h_bucket{{le=\"{le}\",v=\"{value}\"}} 1\n")).collect();
@@ -136,14 +136,14 @@ fn start_times_wait_for_a_bounded_number_of_samples() {
         events(SKIPPED, &body).len() - samples
     };
     assert_eq!(told(4096, "x"), 4096);
-    assert_eq!(told(4097, "x"), 1, "what was before is forgotten");
+    assert_eq!(told(4097, "x"), 1, "earlier samples are discarded");
     let long = "x".repeat(300_000);
     assert_eq!(told(3, &long), 3);
-    assert_eq!(told(4, &long), 1, "as it is when it takes too much memory");
+    assert_eq!(told(4, &long), 1, "earlier samples are discarded at the memory limit");
 }
 
 #[test]
-fn the_end_may_come_in_pieces_and_nothing_after_it() {
+fn eof_may_be_chunked_and_must_be_last() {
     let end = |pieces: &[&str]| run(KEPT, pieces.iter().map(|piece| piece.as_bytes()), 100).2;
     for pieces in [
         &["a 1\n# E", "OF", "\n"][..],
@@ -156,7 +156,11 @@ fn the_end_may_come_in_pieces_and_nothing_after_it() {
     }
     for name in ["a\n# EOF\n".to_owned(), "x".repeat(40) + "\n"] {
         let quoted = format!("{{\"{name}\"}} 1\n# EOF\n");
-        assert_eq!(run(KEPT, quoted.as_bytes().chunks(1), 100).2, Ok(()), "what is in quotes is none");
+        assert_eq!(
+            run(KEPT, quoted.as_bytes().chunks(1), 100).2,
+            Ok(()),
+            "a quoted EOF does not end the body"
+        );
     }
     for (pieces, reason) in [
         (&["# EOF\n", "\0", "a"][..], Reason::AfterEof),
@@ -173,7 +177,7 @@ fn the_end_may_come_in_pieces_and_nothing_after_it() {
 }
 
 #[test]
-fn resetting_forgets_the_body_before() {
+fn reset_clears_previous_body_state() {
     let mut parser = Parser::default();
     let mut record = Record::default();
     let body =
@@ -181,8 +185,8 @@ fn resetting_forgets_the_body_before() {
     assert_eq!(feed(&mut parser, &mut record, SKIPPED, [body]).1, 1);
     let (events, refused, result) =
         feed(&mut parser, &mut record, SKIPPED, [&b"aaaa 1\naaaa_created 5\n\0# EOF\n"[..]]);
-    assert_eq!((events.len(), refused), (2, 0), "no type, no start times, nothing refused");
-    assert!(result.is_err(), "no HELP line, no NUL");
+    assert_eq!((events.len(), refused), (2, 0), "the type, start times and rejected count are reset");
+    assert!(result.is_err(), "NUL is only allowed after a HELP line");
     let mut end_of = |bodies: [&[u8]; 2]| {
         let [_, last] = bodies.map(|body| feed(&mut parser, &mut record, SKIPPED, [body]));
         last
@@ -191,14 +195,14 @@ fn resetting_forgets_the_body_before() {
         end_of([b"# TYPE a counter\na 1\na_created 5\n# EOF\n", b"# TYPE a counter\na 1\n# EOF\n"]);
     assert_eq!(events, ["a 1"]);
     let (.., result) = end_of([b"# HELP a x\n# EOF\n", b"a 1\n\0# EOF\n"]);
-    assert!(result.is_err(), "no HELP line, no NUL");
+    assert!(result.is_err(), "NUL is only allowed after a HELP line");
     parser.reset();
     parser.feed(b"a 1\n\n# b\n", &mut record).unwrap();
-    assert_eq!(parser.finish(&mut record), Ok(()), "the text format again");
+    assert_eq!(parser.finish(&mut record), Ok(()), "reset selects the text format");
 }
 
 #[test]
-fn lines_are_bounded_however_they_arrive() {
+fn line_limit_applies_for_any_chunk_size() {
     let exact = format!("m{{a=\"{}\"}} 1 # {{}} 2", "x".repeat(100 - 16));
     assert_eq!(exact.len(), 100);
     for (body, max, good) in [
@@ -240,7 +244,7 @@ fn piece() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn chunking_changes_nothing(
+    fn chunking_does_not_change_result(
         pieces in prop::collection::vec(piece(), 0..14),
         eof in prop::bool::weighted(0.8),
         skip_created in any::<bool>(),
@@ -263,7 +267,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_it_panic(body in prop::collection::vec(any::<u8>(), 0..300), skip_created in any::<bool>()) {
+    fn arbitrary_bytes_do_not_panic(body in prop::collection::vec(any::<u8>(), 0..300), skip_created in any::<bool>()) {
         let format = Format::OpenMetrics { skip_created };
         let _ = run(format, [&body[..]], 64);
         let _ = run(format, body.chunks(3), 64);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn native_histograms_are_told_without_empty_buckets() {
+fn native_histograms_omit_empty_buckets() {
     let got = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(native())]));
     assert_eq!(got, ["h schema 3 sum 1.5 count 9 zero 2 [-1:2 4:1] [1, 1, 1] [0:1] [1] threshold 0.001"]);
     let gauge = samples(NATIVE, family("h", Kind::GaugeHistogram, vec![histogram(native())]));
@@ -11,7 +11,7 @@ fn native_histograms_are_told_without_empty_buckets() {
 }
 
 #[test]
-fn native_histograms_of_floats_have_their_own_counts() {
+fn float_histograms_use_float_counts() {
     let h = Histogram {
         sample_count_float: 3.5,
         zero_count_float: 0.5,
@@ -24,7 +24,7 @@ fn native_histograms_of_floats_have_their_own_counts() {
 }
 
 #[test]
-fn an_empty_span_a_threshold_or_a_zero_count_make_a_histogram_native() {
+fn span_threshold_or_zero_count_marks_histogram_native() {
     let empty = BucketSpan::default();
     let cases = [
         (Histogram::default(), false),
@@ -43,7 +43,7 @@ fn an_empty_span_a_threshold_or_a_zero_count_make_a_histogram_native() {
 }
 
 #[test]
-fn classic_series_beside_native_histograms_are_told_if_asked_for() {
+fn keep_classic_emits_series_beside_native_histogram() {
     let h = Histogram { bucket: vec![bucket(1.0, 4)], ..native() };
     let one = |forms| samples(forms, family("h", Kind::Histogram, vec![histogram(h.clone())]));
     assert_eq!(one(NATIVE).len(), 1);
@@ -53,12 +53,12 @@ fn classic_series_beside_native_histograms_are_told_if_asked_for() {
     assert_eq!(
         samples(BOTH, family("h", Kind::Histogram, vec![histogram(native())])).len(),
         1,
-        "without buckets there are none"
+        "no classic series without classic buckets"
     );
 }
 
 #[test]
-fn each_histogram_of_a_family_is_judged_for_itself() {
+fn native_detection_is_per_histogram() {
     let classic = histogram(Histogram { sample_count: 1, ..Default::default() });
     let got =
         samples(NATIVE, family("h", Kind::Histogram, vec![classic.clone(), histogram(native()), classic]));
@@ -67,7 +67,7 @@ fn each_histogram_of_a_family_is_judged_for_itself() {
 }
 
 #[test]
-fn native_histograms_have_only_exemplars_with_timestamps() {
+fn native_histogram_exemplars_require_timestamps() {
     let timed = |own: &[Option<i64>], buckets: &[Option<i64>]| {
         let bucket =
             |seconds: &Option<i64>| Bucket { exemplar: Some(exemplar(2.0, *seconds)), ..bucket(1.0, 1) };
@@ -84,19 +84,19 @@ fn native_histograms_have_only_exemplars_with_timestamps() {
     assert_eq!(
         of(vec![timed(&[None, Some(1), None, Some(2)], &[Some(3)])]),
         ["1 @1001", "1 @2001"],
-        "their own come first"
+        "the histogram's own exemplars take precedence"
     );
-    assert_eq!(of(vec![timed(&[], &[None, Some(3)])]), ["2 @3001"], "those of buckets stand in");
+    assert_eq!(of(vec![timed(&[], &[None, Some(3)])]), ["2 @3001"], "bucket exemplars are the fallback");
     assert_eq!(of(vec![timed(&[None], &[Some(3)])]), [""; 0]);
     assert_eq!(
         of(vec![timed(&[Some(1)], &[]), timed(&[Some(2)], &[])]),
         ["1 @1001", "1 @2001"],
-        "each metric has its own"
+        "each metric keeps its exemplars"
     );
 }
 
 #[test]
-fn classic_histograms_are_converted_if_asked_for() {
+fn classic_histograms_are_converted_when_configured() {
     let mut buckets = vec![bucket(0.5, 1), bucket(1.0, 1), bucket(2.0, 4)];
     buckets[2].exemplar = Some(exemplar(1.5, Some(4)));
     let h = Histogram { sample_count: 6, sample_sum: 3.0, bucket: buckets, ..Default::default() };
@@ -106,16 +106,12 @@ fn classic_histograms_are_converted_if_asked_for() {
     assert_eq!(of(CONVERTED, Kind::Histogram), [converted, exemplar]);
     assert_eq!(of(CONVERTED, Kind::GaugeHistogram)[0], format!("{converted} hint Gauge"));
     let kept = of(HistogramForms { keep_classic: true, ..CONVERTED }, Kind::Histogram);
-    assert_eq!(
-        kept.len(),
-        6 + 1 + 2,
-        "six series, an exemplar in one of them, and the histogram with its own"
-    );
+    assert_eq!(kept.len(), 6 + 1 + 2, "six series, one bucket exemplar, and the histogram with its exemplar");
     assert_eq!(kept[7..], [converted, exemplar]);
     assert_eq!(
         samples(CONVERTED, family("h", Kind::Histogram, vec![histogram(native())])).len(),
         1,
-        "native ones stay as they are"
+        "native histograms are unchanged"
     );
     let ignored = HistogramForms { native: false, ..CONVERTED };
     assert!(
@@ -125,7 +121,7 @@ fn classic_histograms_are_converted_if_asked_for() {
 }
 
 #[test]
-fn a_histogram_that_cannot_be_converted_fails_the_body() {
+fn failed_conversion_fails_body() {
     let h = Histogram { sample_count: 1, bucket: vec![bucket(1.0, 2), bucket(2.0, 1)], ..Default::default() };
     let bytes = body(&[family("h", Kind::Histogram, vec![histogram(h)])]);
     assert_eq!(

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn what_is_not_in_the_format_is_refused_with_its_reason() {
+fn invalid_messages_are_rejected_with_reason() {
     let of = |pairs: &[(&str, &str)], what: &[u8], with: &[u8]| {
         let described =
             MetricFamily { help: "hh".into(), ..family("mm", Kind::Gauge, vec![gauge(pairs, 1.0)]) };
@@ -39,7 +39,7 @@ fn replaced(mut bytes: Vec<u8>, what: &[u8], with: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn spans_have_to_fit_the_buckets_of_every_native_histogram() {
+fn spans_must_match_buckets_in_every_histogram() {
     let wrong = Histogram { positive_delta: vec![1], ..native() };
     let of = family;
     let family = of("h", Kind::Histogram, vec![histogram(native()), histogram(wrong)]);
@@ -47,7 +47,7 @@ fn spans_have_to_fit_the_buckets_of_every_native_histogram() {
         reason(NATIVE, &body(std::slice::from_ref(&family))),
         ProtobufReason::Buckets { side: "positive", needed: 4, buckets: 1 }
     );
-    assert_eq!(samples(CLASSIC, family).len(), 6, "nobody looks if only classic ones are asked for");
+    assert_eq!(samples(CLASSIC, family).len(), 6, "spans are not validated in classic-only mode");
     let huge = vec![BucketSpan { offset: 0, length: u32::MAX }; 3];
     let lying = histogram(Histogram { negative_span: huge, ..native() });
     let needed = 3 * u64::from(u32::MAX);
@@ -56,7 +56,7 @@ fn spans_have_to_fit_the_buckets_of_every_native_histogram() {
 }
 
 #[test]
-fn native_histograms_beyond_any_use_are_refused_before_they_are_made() {
+fn oversized_histograms_are_rejected_before_allocation() {
     let spans = vec![BucketSpan::default(); histogram::MAX_BUCKETS + 1];
     let bytes = body(&[family(
         "h",
@@ -67,7 +67,7 @@ fn native_histograms_beyond_any_use_are_refused_before_they_are_made() {
 }
 
 #[test]
-fn an_error_says_which_message_and_family_it_is() {
+fn error_identifies_message_and_family() {
     let good = family("good", Kind::Gauge, vec![gauge(&[], 1.0)]);
     let bad = family("bad", Kind::Gauge, vec![gauge(&[("aa", "b")], 1.0)]);
     let bytes = replaced(body(&[good, bad]), b"aa", b"a\xff");
@@ -88,24 +88,27 @@ fn shown(error: &Error<Refused>) -> String {
 }
 
 #[test]
-fn a_message_longer_than_the_bound_is_refused_by_its_length_alone() {
+fn oversized_message_is_rejected_by_length_prefix() {
     let bytes =
         body(&[family("m", Kind::Gauge, vec![gauge(&[("a", "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb")], 1.0)])]);
     let length = bytes.len() as u64 - 1;
     let mut parser = ProtobufParser::new(length as usize - 1);
     let error = parser.feed(&bytes[..1], &mut Recorder::default()).unwrap_err();
-    assert_eq!(shown(&error), format!("message 1: message has {length} bytes, more than {}", length - 1));
+    assert_eq!(
+        shown(&error),
+        format!("message 1: message of {length} bytes exceeds the limit of {}", length - 1)
+    );
     let mut parser = ProtobufParser::new(length as usize);
     assert!(parse(&mut parser, &bytes, 7, &mut Recorder::default()).is_ok());
 }
 
 #[test]
-fn the_carry_holds_no_more_than_was_fed() {
+fn carry_grows_only_with_received_bytes() {
     let mut parser = ProtobufParser::default();
     parser.feed(&[0x80, 0x80, 0x80, 0x40, b'x'], &mut Recorder::default()).unwrap();
     assert!(
         parser.carry.capacity() < 1000,
-        "a length of 128 MiB is only a promise: {}",
+        "a declared length of 128 MiB must not be preallocated: {}",
         parser.carry.capacity()
     );
     parser.feed(&vec![0; 1 << 20], &mut Recorder::default()).unwrap();
@@ -114,7 +117,7 @@ fn the_carry_holds_no_more_than_was_fed() {
 }
 
 #[test]
-fn a_visitor_that_refuses_ends_the_body() {
+fn visitor_error_aborts_body() {
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     recorder.refuse_at = Some(1);
@@ -157,7 +160,7 @@ fn many() -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn where_a_body_is_cut_does_not_matter(step in 1_usize..200) {
+    fn chunking_does_not_change_events(step in 1_usize..200) {
         let mut parser = ProtobufParser::default();
         let mut whole = Recorder::default();
         let mut cut = Recorder::default();
@@ -168,7 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn broken_bodies_have_one_verdict_however_they_come(
+    fn chunking_does_not_change_result_of_corrupt_bodies(
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4), step in 1_usize..50, native in any::<bool>(),
     ) {
         let mut bytes = many();

@@ -15,7 +15,10 @@ use crate::write::put_data;
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     match arguments.word(0) {
         Some("sum" | "mean" | "min" | "max" | "median" | "count") => Ok(()),
-        _ => Err("the function is \"sum\", \"mean\", \"min\", \"max\", \"median\" or \"count\"".to_owned()),
+        _ => Err(
+            "the aggregation function must be \"sum\", \"mean\", \"min\", \"max\", \"median\" or \"count\""
+                .to_owned(),
+        ),
     }
 }
 
@@ -26,7 +29,7 @@ pub(super) fn on(
     _scratch: &mut Scratch,
 ) -> Result<(), RunError> {
     if data_of(Part::Item, entry).0 == Some(Shape::Summary) {
-        return Err("summaries can't be put together".into());
+        return Err("summaries cannot be aggregated".into());
     }
     merge(arguments, entry, |point, attributes| {
         if arguments.is_given(1) {
@@ -209,7 +212,7 @@ fn add_buckets(to: &mut Message<'static>, from: &Message<'static>, number: u32) 
     }
     let start = if ours.is_empty() { from_at } else { at.min(from_at) };
     if (at.max(from_at) - start) as usize > MAX_GAP {
-        return Err("the buckets of histograms lie too far apart".into());
+        return Err("the bucket offsets of the histograms are too far apart".into());
     }
     let mut counts: Vec<u64> = Vec::new();
     for (at, buckets) in [(at, ours), (from_at, theirs)] {

@@ -13,7 +13,7 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     let is_limit = match arguments.word(1) {
         None | Some("remove_explicit_bound") => false,
         Some("limit_buckets") => true,
-        _ => return Err("`method` is \"remove_explicit_bound\" or \"limit_buckets\"".to_owned()),
+        _ => return Err("`method` must be \"remove_explicit_bound\" or \"limit_buckets\"".to_owned()),
     };
     match arguments.constant(0).map(Datum::to_double) {
         Some(Ok(None)) => Err("`target_value` is nil".to_owned()),
@@ -25,7 +25,7 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
 /// Validates and converts the bucket limit.
 fn count(target: f64) -> Result<usize, String> {
     let is_count = target >= 1.0 && target.fract() == 0.0 && target < 1e18;
-    if is_count { Ok(target as usize) } else { Err(format!("{target} is no number of buckets")) }
+    if is_count { Ok(target as usize) } else { Err(format!("{target} is not a valid bucket count")) }
 }
 
 pub(super) fn merge(

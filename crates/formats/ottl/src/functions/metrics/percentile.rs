@@ -70,7 +70,7 @@ fn bucket(counts: &[u64], wanted: u64) -> Result<(usize, f64), RunError> {
         }
         before += count;
     }
-    Err("the buckets hold less than the histogram's count says".into())
+    Err("the bucket counts sum to less than the histogram count".into())
 }
 
 fn with_bounds(point: &Message<'_>, wanted: u64) -> Result<Option<f64>, RunError> {

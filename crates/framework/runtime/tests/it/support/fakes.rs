@@ -165,7 +165,7 @@ impl Component for Node {
                         tokio::spawn(async move {
                             self.stage.until_released(&id).await;
                             self.export(&mut context, value);
-                            self.stage.write(format!("haunted {id}"));
+                            self.stage.write(format!("late-export {id}"));
                         });
                         return Ok(());
                     }

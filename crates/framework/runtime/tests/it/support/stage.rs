@@ -70,7 +70,10 @@ impl Stage {
         let (allowed, changed) = &self.0.builds;
         let mut allowed = allowed.lock();
         while !*allowed {
-            assert!(!changed.wait_for(&mut allowed, LONG).timed_out(), "nobody lets builds go on");
+            assert!(
+                !changed.wait_for(&mut allowed, LONG).timed_out(),
+                "timed out waiting for the test to unblock builds"
+            );
         }
     }
 }
@@ -97,14 +100,14 @@ impl Stage {
         let mut script = self.0.script.subscribe();
         let seen = script.wait_for(|script| script.iter().any(|other| other == line));
         if timeout(LONG, seen).await.is_err() {
-            panic!("{line:?} did not happen, but\n{}", self.script().join("\n"));
+            panic!("timed out waiting for {line:?}; recorded events:\n{}", self.script().join("\n"));
         }
     }
 
     pub fn cue(&self, id: &str, cue: Cue) {
         let cues = self.0.cues.lock();
         let to = cues.get(id).unwrap_or_else(|| panic!("{id} never ran"));
-        to.send(cue).unwrap_or_else(|_| panic!("{id} does not run"));
+        to.send(cue).unwrap_or_else(|_| panic!("{id} is not running"));
     }
 
     /// Makes a fake panic at a step: `build`, `update`, `consume`, `queues` or `serve`, and its ID. With

@@ -31,7 +31,7 @@ fn header<'a>(parts: &'a Parts, name: &str) -> &'a str {
 }
 
 #[test]
-fn awss_own_example_has_awss_own_signature() {
+fn matches_aws_example_signature() {
     let request = Request::get("https://iam.amazonaws.com/?Action=ListUsers&Version=2010-05-08")
         .header("content-type", "application/x-www-form-urlencoded; charset=utf-8");
     let parts = signed(request, b"", None, "us-east-1", "iam");
@@ -45,7 +45,7 @@ fn awss_own_example_has_awss_own_signature() {
 }
 
 #[test]
-fn a_remote_write_request_is_signed_with_its_body_and_token() {
+fn signs_remote_write_body_and_session_token() {
     let request = Request::post("http://aps.example:8080/workspaces/ws-1/api/v1/remote_write")
         .header("content-type", "application/x-protobuf")
         .header("content-encoding", "snappy")
@@ -65,7 +65,7 @@ fn a_remote_write_request_is_signed_with_its_body_and_token() {
 /// "Example: GET Object" of the Amazon S3 API reference, "Authenticating Requests: Using the Authorization
 /// Header".
 #[test]
-fn an_object_of_s3_has_the_signature_of_awss_example() {
+fn matches_aws_s3_example_signature() {
     let request =
         Request::get("https://examplebucket.s3.amazonaws.com/test.txt").header("range", "bytes=0-9");
     let mut parts = request.body(()).unwrap().into_parts().0;
@@ -83,7 +83,7 @@ fn an_object_of_s3_has_the_signature_of_awss_example() {
 }
 
 #[test]
-fn odd_paths_parameters_and_values_have_one_form() {
+fn canonicalizes_paths_query_and_header_values() {
     let request = Request::get("http://h.example:80//x/../a%20b/./%C3%A9?b=2&a=x%20y%2Bz&a=A&e")
         .header("x-many", "  a   b ")
         .header("x-many", "c")
@@ -97,7 +97,7 @@ fn odd_paths_parameters_and_values_have_one_form() {
 }
 
 #[test]
-fn paths_are_cleaned_and_lose_their_last_slash() {
+fn normalizes_paths_and_removes_trailing_slash() {
     for (path, cleaned) in [
         ("/", "/"),
         ("/a/b", "/a/b"),
@@ -113,7 +113,7 @@ fn paths_are_cleaned_and_lose_their_last_slash() {
 }
 
 #[test]
-fn keys_that_no_header_can_hold_are_refused_without_telling_them() {
+fn rejects_invalid_keys_without_leaking_them() {
     let mut parts = Request::get("http://h/").body(()).unwrap().into_parts().0;
     let keys =
         Keys { id: "A".to_owned(), secret: Secret::new("s"), session_token: Some(Secret::new("hunter2\n")) };
