@@ -23,7 +23,7 @@ tests:
             exp_annotations:
               summary: 'Nodes of a cluster see different numbers of nodes.'
               description: 'The nodes of cluster (cluster name "blue") have disagreed for 10 minutes on how many they are. Some can not reach each other.'
-              runbook_url: 'docs/alerts.md#clusternotconverging'
+              runbook_url: 'docs/operate/alerts.md#clusternotconverging'
   - name: ClusterNodeCountMismatch
     interval: 1m
     input_series:
@@ -49,12 +49,12 @@ tests:
             exp_annotations:
               summary: 'A node sees another number of nodes than there are metrics of.'
               description: 'a of cluster sees 2 nodes, which is not the number of nodes whose metrics arrive: the cluster is split, or a node is not scraped.'
-              runbook_url: 'docs/alerts.md#clusternodecountmismatch'
+              runbook_url: 'docs/operate/alerts.md#clusternodecountmismatch'
           - exp_labels: {job: cluster, cluster_name: blue, instance: b, severity: warning}
             exp_annotations:
               summary: 'A node sees another number of nodes than there are metrics of.'
               description: 'b of cluster sees 2 nodes, which is not the number of nodes whose metrics arrive: the cluster is split, or a node is not scraped.'
-              runbook_url: 'docs/alerts.md#clusternodecountmismatch'
+              runbook_url: 'docs/operate/alerts.md#clusternodecountmismatch'
   - name: ClusterNodeUnhealthy
     interval: 1m
     input_series:
@@ -72,7 +72,7 @@ tests:
             exp_annotations:
               summary: 'A node lacks streams to other nodes, or stands still again and again.'
               description: 'a of cluster has had a health score above 0 for 10 minutes; it is 2 now.'
-              runbook_url: 'docs/alerts.md#clusternodeunhealthy'
+              runbook_url: 'docs/operate/alerts.md#clusternodeunhealthy'
   - name: ClusterNodeNameConflict
     interval: 1m
     input_series:
@@ -90,7 +90,7 @@ tests:
             exp_annotations:
               summary: 'Two processes want one node name.'
               description: 'In cluster (cluster name "blue") a process has been trying for 10 minutes to join under the name of a live node.'
-              runbook_url: 'docs/alerts.md#clusternodenameconflict'
+              runbook_url: 'docs/operate/alerts.md#clusternodenameconflict'
   - name: ClusterNodeStuckTerminating
     interval: 1m
     input_series:
@@ -108,7 +108,7 @@ tests:
             exp_annotations:
               summary: 'A node has been leaving for 10 minutes.'
               description: 'a of cluster has seen nodes in the state terminating for 10 minutes. A leave takes 25 seconds at most.'
-              runbook_url: 'docs/alerts.md#clusternodestuckterminating'
+              runbook_url: 'docs/operate/alerts.md#clusternodestuckterminating'
   - name: ClusterConfigurationDrift
     interval: 1m
     input_series:
@@ -132,7 +132,7 @@ tests:
             exp_annotations:
               summary: 'Nodes of a cluster run different configurations.'
               description: 'cluster (cluster name "blue") has run 2 different configurations for 15 minutes. Targets that only some nodes know move or stay unscraped.'
-              runbook_url: 'docs/alerts.md#clusterconfigurationdrift'
+              runbook_url: 'docs/operate/alerts.md#clusterconfigurationdrift'
   - name: CollectorNotReady
     interval: 1m
     input_series:
@@ -154,12 +154,12 @@ tests:
             exp_annotations:
               summary: 'A node of a cluster does no work.'
               description: 'b of cluster has not become a working node of its cluster for 5 minutes.'
-              runbook_url: 'docs/alerts.md#collectornotready'
+              runbook_url: 'docs/operate/alerts.md#collectornotready'
           - exp_labels: {job: cluster, cluster_name: blue, instance: c, state: viewer, severity: critical}
             exp_annotations:
               summary: 'A node of a cluster does no work.'
               description: 'c of cluster has not become a working node of its cluster for 5 minutes.'
-              runbook_url: 'docs/alerts.md#collectornotready'
+              runbook_url: 'docs/operate/alerts.md#collectornotready'
   - name: CollectorMemberLost
     interval: 1m
     input_series:
@@ -175,7 +175,7 @@ tests:
             exp_annotations:
               summary: 'A node was lost without a goodbye.'
               description: 'A node of cluster (cluster name "blue") crashed, was killed or was cut off within the last 10 minutes. Its targets missed some slots.'
-              runbook_url: 'docs/alerts.md#collectormemberlost'
+              runbook_url: 'docs/operate/alerts.md#collectormemberlost'
   - name: CollectorPeersRefused
     interval: 1m
     input_series:
@@ -193,7 +193,7 @@ tests:
             exp_annotations:
               summary: 'A node refuses processes that want in.'
               description: 'a of cluster refuses peers because of their key.'
-              runbook_url: 'docs/alerts.md#collectorpeersrefused'
+              runbook_url: 'docs/operate/alerts.md#collectorpeersrefused'
   - name: CollectorCertificateExpires
     interval: 1m
     input_series:
@@ -220,7 +220,7 @@ tests:
             exp_annotations:
               summary: 'The certificate that a node shows to the others expires soon.'
               description: 'The certificate of a of cluster expires in 9d 23h 45m 0s. The other nodes refuse it then.'
-              runbook_url: 'docs/alerts.md#collectorcertificateexpires'
+              runbook_url: 'docs/operate/alerts.md#collectorcertificateexpires'
   - name: CollectorFenced
     interval: 1m
     input_series:
@@ -234,7 +234,7 @@ tests:
             exp_annotations:
               summary: 'A node stood still and stopped scraping until it had asked the others.'
               description: 'a of cluster was late within the last 10 minutes: it gets too little CPU, or its machine was paused. Slots of its targets were missed.'
-              runbook_url: 'docs/alerts.md#collectorfenced'
+              runbook_url: 'docs/operate/alerts.md#collectorfenced'
   - name: CollectorDuplicatesStopped
     interval: 1m
     input_series:
@@ -248,7 +248,7 @@ tests:
             exp_annotations:
               summary: 'Two nodes scraped the same targets.'
               description: 'a of cluster stopped 10 targets within the last 10 minutes because another node scraped them too, as after a network split.'
-              runbook_url: 'docs/alerts.md#collectorduplicatesstopped'
+              runbook_url: 'docs/operate/alerts.md#collectorduplicatesstopped'
   - name: CollectorHandoverGaps
     interval: 1m
     input_series:
@@ -264,7 +264,7 @@ tests:
             exp_annotations:
               summary: 'Handovers of targets missed slots.'
               description: 'When targets of cluster (cluster name "blue") moved within the last 15 minutes, 15 slots were scraped by neither node.'
-              runbook_url: 'docs/alerts.md#collectorhandovergaps'
+              runbook_url: 'docs/operate/alerts.md#collectorhandovergaps'
   - name: CollectorTargetSetsDiffer
     interval: 1m
     input_series:
@@ -282,7 +282,7 @@ tests:
             exp_annotations:
               summary: 'Nodes have discovered different targets.'
               description: 'a of cluster has had other targets than its peers for 10 minutes, with the same configuration or not.'
-              runbook_url: 'docs/alerts.md#collectortargetsetsdiffer'
+              runbook_url: 'docs/operate/alerts.md#collectortargetsetsdiffer'
   - name: CollectorImbalanced
     interval: 1m
     input_series:
@@ -300,7 +300,7 @@ tests:
             exp_annotations:
               summary: 'One node does much more than the others.'
               description: 'The busiest node of cluster (cluster name "blue") has had 1.5 times the mean load for 30 minutes.'
-              runbook_url: 'docs/alerts.md#collectorimbalanced'
+              runbook_url: 'docs/operate/alerts.md#collectorimbalanced'
   - name: CollectorClockSkew
     interval: 1m
     input_series:
@@ -318,7 +318,7 @@ tests:
             exp_annotations:
               summary: 'The clocks of two nodes differ by more than a second.'
               description: 'For a of cluster the clock of b has been 2.5s ahead (behind if negative) for 5 minutes.'
-              runbook_url: 'docs/alerts.md#collectorclockskew'
+              runbook_url: 'docs/operate/alerts.md#collectorclockskew'
   - name: CollectorClockStepped
     interval: 1m
     input_series:
@@ -336,7 +336,7 @@ tests:
             exp_annotations:
               summary: 'The wall clock of a node was set by more than a second.'
               description: 'The wall clock of a of cluster stepped backward within the last 15 minutes.'
-              runbook_url: 'docs/alerts.md#collectorclockstepped'
+              runbook_url: 'docs/operate/alerts.md#collectorclockstepped'
   - name: UnhealthyComponents
     interval: 1m
     input_series:
@@ -356,7 +356,7 @@ tests:
             exp_annotations:
               summary: 'Components do not work.'
               description: '2 components of a (cluster) have been unhealthy for 15 minutes.'
-              runbook_url: 'docs/alerts.md#unhealthycomponents'
+              runbook_url: 'docs/operate/alerts.md#unhealthycomponents'
   - name: SlowComponentEvaluations
     interval: 1m
     input_series:
@@ -372,7 +372,7 @@ tests:
             exp_annotations:
               summary: 'Evaluating a component takes more than a minute.'
               description: 'Evaluations of /discovery.http.x in cluster have taken longer than a minute for 15 minutes.'
-              runbook_url: 'docs/alerts.md#slowcomponentevaluations'
+              runbook_url: 'docs/operate/alerts.md#slowcomponentevaluations'
   - name: CollectorConfigurationRefused
     interval: 1m
     input_series:
@@ -390,7 +390,7 @@ tests:
             exp_annotations:
               summary: 'A node runs an older configuration than the file says.'
               description: 'a of cluster could not load its configuration and has run the last good one for 5 minutes.'
-              runbook_url: 'docs/alerts.md#collectorconfigurationrefused'
+              runbook_url: 'docs/operate/alerts.md#collectorconfigurationrefused'
   - name: CollectorConnectionsCrowdedOut
     interval: 1m
     input_series:
@@ -408,7 +408,7 @@ tests:
             exp_annotations:
               summary: 'There are too many connections to a node.'
               description: 'a of cluster has closed connections for 5 minutes because more than 4,096 were open.'
-              runbook_url: 'docs/alerts.md#collectorconnectionscrowdedout'
+              runbook_url: 'docs/operate/alerts.md#collectorconnectionscrowdedout'
   - name: CollectorScrapesSkipped
     interval: 1m
     input_series:
@@ -424,7 +424,7 @@ tests:
             exp_annotations:
               summary: 'Scrapes take longer than their interval.'
               description: 'prometheus.scrape.x on a (cluster) has skipped scrapes for 15 minutes because the ones before had not ended.'
-              runbook_url: 'docs/alerts.md#collectorscrapesskipped'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapesskipped'
   - name: CollectorScrapeLimitsExceeded
     interval: 1m
     input_series:
@@ -448,7 +448,7 @@ tests:
             exp_annotations:
               summary: 'Targets exceed the limits of their scrape job.'
               description: 'Targets of prometheus.scrape.x in cluster have exceeded a limit for 15 minutes: nothing of those scrapes is kept.'
-              runbook_url: 'docs/alerts.md#collectorscrapelimitsexceeded'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapelimitsexceeded'
   - name: CollectorScrapedSamplesRefused
     interval: 1m
     input_series:
@@ -464,7 +464,7 @@ tests:
             exp_annotations:
               summary: 'Scraped samples are lost because the way out is full.'
               description: 'prometheus.scrape.x on a (cluster) loses 2 samples per second: nobody in its forward_to takes them.'
-              runbook_url: 'docs/alerts.md#collectorscrapedsamplesrefused'
+              runbook_url: 'docs/operate/alerts.md#collectorscrapedsamplesrefused'
   - name: CollectorRemoteWriteFailing
     interval: 1m
     input_series:
@@ -480,7 +480,7 @@ tests:
             exp_annotations:
               summary: 'A receiver rejects samples for good.'
               description: 'mimir has rejected 1 samples per second of prometheus.remote_write.out on a for 15 minutes. They are lost.'
-              runbook_url: 'docs/alerts.md#collectorremotewritefailing'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewritefailing'
   - name: CollectorRemoteWriteDropping
     interval: 1m
     input_series:
@@ -496,7 +496,7 @@ tests:
             exp_annotations:
               summary: 'Samples were dropped before they were sent.'
               description: 'prometheus.remote_write.out on a dropped 900 samples for mimir within 15 minutes: disk_full.'
-              runbook_url: 'docs/alerts.md#collectorremotewritedropping'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewritedropping'
   - name: CollectorRemoteWriteBehind
     interval: 1m
     input_series:
@@ -514,7 +514,7 @@ tests:
             exp_annotations:
               summary: 'A receiver gets its samples late.'
               description: 'mimir has been 10m 0s behind prometheus.remote_write.out on a for 15 minutes.'
-              runbook_url: 'docs/alerts.md#collectorremotewritebehind'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewritebehind'
   - name: CollectorRemoteWriteDiskFilling
     interval: 1m
     input_series:
@@ -532,7 +532,7 @@ tests:
             exp_annotations:
               summary: 'The queue on disk is nearly full.'
               description: 'The queue of prometheus.remote_write.out on a for mimir takes 90% of what it may. When it is full the oldest samples are dropped.'
-              runbook_url: 'docs/alerts.md#collectorremotewritediskfilling'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewritediskfilling'
   - name: CollectorRemoteWriteDiskErrors
     interval: 1m
     input_series:
@@ -548,7 +548,7 @@ tests:
             exp_annotations:
               summary: 'The queue can not be written to disk.'
               description: 'prometheus.remote_write.out on a could not write its queue for mimir to disk: what waits is lost if the process ends.'
-              runbook_url: 'docs/alerts.md#collectorremotewritediskerrors'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewritediskerrors'
   - name: CollectorRemoteWriteHeldBack
     interval: 1m
     input_series:
@@ -562,7 +562,7 @@ tests:
             exp_annotations:
               summary: 'Samples of targets that moved have been held back for 10 minutes.'
               description: 'prometheus.remote_write.out on a holds back 5 samples for mimir until those that the former owner has are acknowledged.'
-              runbook_url: 'docs/alerts.md#collectorremotewriteheldback'
+              runbook_url: 'docs/operate/alerts.md#collectorremotewriteheldback'
   - name: CollectorLogsFailing
     interval: 1m
     input_series:
@@ -576,7 +576,7 @@ tests:
             exp_annotations:
               summary: 'A receiver of log lines has failed for 15 minutes.'
               description: 'What loki.write.out on a sends has to be sent again and again. Lines wait on disk.'
-              runbook_url: 'docs/alerts.md#collectorlogsfailing'
+              runbook_url: 'docs/operate/alerts.md#collectorlogsfailing'
   - name: CollectorLogsDropped
     interval: 1m
     input_series:
@@ -590,7 +590,7 @@ tests:
             exp_annotations:
               summary: 'Log lines were dropped.'
               description: 'loki.write.out on a dropped 15 lines within 15 minutes.'
-              runbook_url: 'docs/alerts.md#collectorlogsdropped'
+              runbook_url: 'docs/operate/alerts.md#collectorlogsdropped'
   - name: CollectorLogsDiskFilling
     interval: 1m
     input_series:
@@ -606,4 +606,4 @@ tests:
             exp_annotations:
               summary: 'The queue of log lines on disk is nearly full.'
               description: 'The queue of loki.write.out on a takes 90% of what it may. When it is full, sources wait or the oldest lines are dropped.'
-              runbook_url: 'docs/alerts.md#collectorlogsdiskfilling'
+              runbook_url: 'docs/operate/alerts.md#collectorlogsdiskfilling'

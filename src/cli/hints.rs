@@ -94,7 +94,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     ),
     (
         &["init", "example", "new"],
-        "docs/quickstart.md has a starter configuration; `collector demo` needs none",
+        "docs/get-started/quickstart.md has a starter configuration; `collector demo` needs none",
     ),
     (&["gql", "otel"], "the supported Alloy commands are run, fmt and validate"),
 ];

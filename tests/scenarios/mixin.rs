@@ -220,7 +220,7 @@ async fn alerts_pass_their_tests_in_promtool() {
 
 #[test]
 fn every_alert_has_annotations_runbook_section_and_test() {
-    let runbook = std::fs::read_to_string(file("docs/alerts.md")).unwrap();
+    let runbook = std::fs::read_to_string(file("docs/operate/alerts.md")).unwrap();
     let sections: Vec<_> = runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect();
     let tests = std::fs::read_to_string(file("deploy/mixin/alerts_test.yaml")).unwrap();
     let alerts = rules("alerts.yaml");
@@ -234,11 +234,11 @@ fn every_alert_has_annotations_runbook_section_and_test() {
                 "{name} has no {annotation}"
             );
         }
-        assert_eq!(rule.annotations["runbook_url"], format!("docs/alerts.md#{}", name.to_ascii_lowercase()));
-        assert!(sections.contains(&name), "docs/alerts.md has no section {name}");
+        assert_eq!(rule.annotations["runbook_url"], format!("docs/operate/alerts.md#{}", name.to_ascii_lowercase()));
+        assert!(sections.contains(&name), "docs/operate/alerts.md has no section {name}");
         assert!(tests.contains(&format!("  - name: {name}\n")), "alerts_test.yaml has no test for {name}");
     }
     let named: Vec<_> = alerts.iter().filter_map(|rule| rule.alert.as_deref()).collect();
     let stale: Vec<_> = sections.iter().filter(|section| !named.contains(*section)).collect();
-    assert!(stale.is_empty(), "docs/alerts.md has sections for alerts that do not exist: {stale:?}");
+    assert!(stale.is_empty(), "docs/operate/alerts.md has sections for alerts that do not exist: {stale:?}");
 }

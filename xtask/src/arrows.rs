@@ -1,4 +1,4 @@
-//! Checks that workspace crates depend only on lower layers (docs/ARCHITECTURE.md). A crate without a layer,
+//! Checks that workspace crates depend only on lower layers (docs/development/architecture.md). A crate without a layer,
 //! or an upward or sideways dependency, is an error.
 
 use anyhow::{Context as _, Result, bail};
@@ -77,7 +77,7 @@ pub fn check() -> Result<()> {
     if wrong.is_empty() {
         return Ok(());
     }
-    bail!("arrows that docs/ARCHITECTURE.md does not allow:\n  {}", wrong.join("\n  "))
+    bail!("arrows that docs/development/architecture.md does not allow:\n  {}", wrong.join("\n  "))
 }
 
 fn allowed(from: &str, to: &str) -> bool {

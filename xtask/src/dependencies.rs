@@ -86,7 +86,7 @@ pub fn check() -> Result<()> {
     if findings.is_empty() {
         return Ok(());
     }
-    bail!("dependencies (docs/dependencies.md):\n  {}", findings.join("\n  "))
+    bail!("dependencies (docs/development/dependencies.md):\n  {}", findings.join("\n  "))
 }
 
 /// Returns whether the allowed licences satisfy an SPDX expression. `AND` requires all operands; `OR` and `/`

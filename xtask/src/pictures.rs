@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 
 use crate::run;
 
-/// Writes `docs/ui-overview.png` and `docs/ui-clustering.png`, which takes three minutes.
+/// Writes `docs/images/ui-overview.png` and `docs/images/ui-clustering.png`, which takes three minutes.
 ///
 /// # Errors
 ///

@@ -17,7 +17,7 @@ const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "manager", "helpers", 
 
 /// The maximum width of a comment line. rustfmt wraps only code.
 const MAX_COMMENT: usize = 110;
-/// Obsolete project terms and their standard replacements (docs/glossary.md).
+/// Obsolete project terms and their standard replacements (docs/development/glossary.md).
 const WORDS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
 /// Files in which an obsolete term is part of a released format.

@@ -1,5 +1,5 @@
 # Values files of Alloy's chart work as they are: keys and defaults are the same, unless a comment says otherwise.
-# docs/kubernetes/install.md lists what is different.
+# docs/get-started/kubernetes.md lists what is different.
 
 # cluster: a StatefulSet that shares its scraping and sizes itself. Keys whose default it changes are null or {} here, with
 # both defaults in a comment: without the preset; with it. What you set counts in any case.

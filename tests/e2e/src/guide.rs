@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 
 use crate::repository;
 
-const GUIDE: &str = "docs/kubernetes/install.md";
+const GUIDE: &str = "docs/get-started/kubernetes.md";
 
 /// A fenced code block, identified by its file and by text that occurs in no other block of that file.
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ pub const REPLACEMENT_VALUES: Block = Block(GUIDE, "# collector.yaml");
 pub const PREVIEW_REPLACEMENT: Block = Block(GUIDE, "helm template alloy");
 pub const REPLACE_STATEFULSET: Block = Block(GUIDE, "delete statefulset alloy");
 pub const REPLACE_DAEMONSET: Block = Block(GUIDE, "```sh\nhelm upgrade alloy");
-pub const LOG_DAEMONSET_VALUES: Block = Block("docs/logs.md", "type: daemonset");
+pub const LOG_DAEMONSET_VALUES: Block = Block("docs/guides/logs.md", "type: daemonset");
 
 impl Block {
     pub fn read(self) -> Result<String> {

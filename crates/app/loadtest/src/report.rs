@@ -1,5 +1,5 @@
 //! The report of a scenario: expected and received data and guarantee checks per step and in total, and the
-//! cost of each node. It serializes to JSON (see docs/loadtest.md), and `table` renders it as text.
+//! cost of each node. It serializes to JSON (see docs/operate/load-tests.md), and `table` renders it as text.
 
 mod figures;
 mod growth;

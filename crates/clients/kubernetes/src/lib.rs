@@ -1,7 +1,7 @@
 //! A Kubernetes API client: server access ([`Access`]), watches that all components share ([`Watches`]),
 //! change streams ([`Changes`]), and the conversion of objects to targets ([`target`]).
 //!
-//! `docs/adr/0017-own-watches-of-kubernetes.md` explains why the project has its own client.
+//! `docs/development/adr/0017-kubernetes-watches.md` explains why the project has its own client.
 
 mod access;
 mod api;

@@ -1,6 +1,6 @@
 //! Stores the positions of replayable sources on disk.
 //!
-//! Each change appends a checksummed line to `positions.v1` (see docs/logs.md). The file is compacted when
+//! Each change appends a checksummed line to `positions.v1` (see docs/guides/logs.md). The file is compacted when
 //! most of its lines are obsolete.
 
 use std::fmt::Write as _;

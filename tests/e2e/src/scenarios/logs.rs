@@ -1,4 +1,4 @@
-//! Tails the nodes' log files with the DaemonSet values from docs/logs.md.
+//! Tails the nodes' log files with the DaemonSet values from docs/guides/logs.md.
 
 use anyhow::{Result, ensure};
 

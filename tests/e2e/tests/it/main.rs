@@ -8,11 +8,11 @@ fn e2e(arguments: &[&str]) -> std::io::Result<Output> {
 
 #[test]
 fn every_scenario_is_documented() {
-    let documentation = include_str!("../../../../docs/testing.md");
+    let documentation = include_str!("../../../../docs/development/testing.md");
     let list = String::from_utf8(e2e(&["--list"]).unwrap().stdout).unwrap();
     assert!(list.contains("outage-rollout"), "{list}");
     for name in list.lines().filter_map(|line| line.split(' ').next()) {
-        assert!(documentation.contains(&format!("`{name}`")), "docs/testing.md does not list `{name}`");
+        assert!(documentation.contains(&format!("`{name}`")), "docs/development/testing.md does not list `{name}`");
     }
 }
 
