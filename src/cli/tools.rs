@@ -43,28 +43,10 @@ impl Tools {
 }
 
 fn reference(folder: &Path, command: clap::Command) -> Result<ExitCode> {
-    std::fs::create_dir_all(folder)?;
-    let storage = std::env::temp_dir().join(format!("collector-reference-{}", std::process::id()));
-    for registration in registry::all() {
-        let page = folder.join(format!("{}.md", registration.name));
-        let example = example(registration.name)?;
-        let metrics = registry::metrics::table(registration, &example, &storage)?;
-        std::fs::write(&page, registry::reference::page(registration, &example, &metrics))
-            .with_context(|| format!("failed to write {}", page.display()))?;
-    }
-    let _ = std::fs::remove_dir_all(&storage); // it may not exist
-    std::fs::write(folder.join("README.md"), registry::reference::index())?;
+    // Examples and notes are read from the working directory, which must be the repository root.
+    registry::reference::write(Path::new("."), folder)?;
     std::fs::write(folder.join("flags.md"), super::flag_page::page(command))?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Reads a component's example from its family's directory. The working directory must be the repository
-/// root.
-fn example(name: &str) -> Result<String> {
-    let family = name.split_once('.').map_or(name, |(family, _)| family);
-    let path = PathBuf::from(format!("components/{family}/examples/{name}.alloy"));
-    std::fs::read_to_string(&path)
-        .with_context(|| format!("{name} needs an example: failed to read {}", path.display()))
 }
 
 /// Sets the parent-death signal and executes the program. The kernel preserves the setting across `exec`.

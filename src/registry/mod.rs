@@ -1,6 +1,5 @@
 //! The registry of component families, which is the only link between the program and its components.
 
-pub mod metrics;
 pub mod reference;
 
 use std::sync::LazyLock;
@@ -77,12 +76,12 @@ mod tests {
 
     /// Runs the conformance checks on a component's example.
     fn findings(component: &Registration) -> Vec<String> {
-        let family = component.name.split('.').next().unwrap_or_default();
-        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("components").join(family).join("examples");
-        let read = |end: &str| std::fs::read_to_string(examples.join(format!("{}.{end}", component.name)));
-        let Ok(example) = read("alloy") else { return vec![format!("{} has no example", component.name)] };
+        let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let read =
+            |extension| reference::read_file(repository, &format!("examples/{}.{extension}", component.name));
+        let Some(example) = read("alloy") else { return vec![format!("{} has no example", component.name)] };
         let suite = Suite { families: families(), services, patience: Duration::from_secs(10) };
-        let found = suite.check(component, &example, read("broken").ok().as_deref());
+        let found = suite.check(component, &example, read("broken").as_deref());
         found.into_iter().map(|finding| format!("{}: {finding}", component.name)).collect()
     }
 

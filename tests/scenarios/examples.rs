@@ -72,7 +72,9 @@ async fn committed_reference_matches_generated_reference() {
     command.args(alone).arg(collector()).args(["tools", "reference"]).arg(&fresh);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     assert!(command.status().await.unwrap().success());
-    let difference = Command::new("diff").arg("-r").args([&kept, &fresh]).output().await.unwrap();
+    let hand_written = ["--exclude=command-line.md", "--exclude=http-api.md"];
+    let difference =
+        Command::new("diff").arg("-r").args(hand_written).args([&kept, &fresh]).output().await.unwrap();
     let text = String::from_utf8_lossy(&difference.stdout);
     assert!(
         difference.status.success(),

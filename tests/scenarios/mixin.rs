@@ -234,7 +234,10 @@ fn every_alert_has_annotations_runbook_section_and_test() {
                 "{name} has no {annotation}"
             );
         }
-        assert_eq!(rule.annotations["runbook_url"], format!("docs/operate/alerts.md#{}", name.to_ascii_lowercase()));
+        assert_eq!(
+            rule.annotations["runbook_url"],
+            format!("docs/operate/alerts.md#{}", name.to_ascii_lowercase())
+        );
         assert!(sections.contains(&name), "docs/operate/alerts.md has no section {name}");
         assert!(tests.contains(&format!("  - name: {name}\n")), "alerts_test.yaml has no test for {name}");
     }

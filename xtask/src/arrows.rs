@@ -1,58 +1,33 @@
-//! Checks that workspace crates depend only on lower layers (docs/development/architecture.md). A crate without a layer,
-//! or an upward or sideways dependency, is an error.
+//! Checks that workspace crates depend only on their own layer or lower ones. A crate's directory determines
+//! its layer (docs/development/architecture.md).
+
+use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use crate::run;
 
-/// The crates of each layer, lowest first, and their allowed dependencies.
-const LAYERS: &[Layer] = &[
-    Layer { crates: &["syntax-derive", "allocator", "clock", "commit", "metrics", "sharding"], uses: &[] },
-    Layer { crates: &["proto", "model", "syntax"], uses: &["syntax-derive"] },
-    Layer { crates: &["otlp"], uses: &["proto", "model"] },
-    Layer { crates: &["ottl"], uses: &["proto", "model", "syntax", "otlp"] },
-    Layer { crates: &["exposition"], uses: &["proto", "model"] },
-    Layer { crates: &["cluster"], uses: &["sharding", "syntax"] },
-    Layer { crates: &["net", "watch"], uses: &["proto", "model", "syntax"] },
-    Layer {
-        crates: &["scrape", "delivery", "loadtest"],
-        uses: &["proto", "model", "syntax", "exposition", "net", "cluster"],
-    },
-    Layer { crates: &["tail"], uses: &["model"] },
-    Layer { crates: &["docker", "kafka"], uses: &["net", "syntax"] },
-    Layer { crates: &["kubernetes"], uses: &["model", "syntax", "net"] },
-    Layer { crates: &["remote_write"], uses: &["model", "delivery"] },
-    Layer { crates: &["component"], uses: &["proto", "model", "syntax", "exposition", "metrics"] },
-    Layer {
-        crates: &["endpoints"],
-        uses: &["metrics", "model", "syntax", "net", "cluster", "delivery", "component"],
-    },
-    Layer {
-        crates: &["mirror"],
-        uses: &["cluster", "component", "kubernetes", "metrics", "model", "net", "syntax"],
-    },
-    Layer { crates: &["stages"], uses: &["component", "metrics", "model", "syntax"] },
-    Layer { crates: &["target_lists"], uses: &["component", "model", "net", "syntax"] },
-    Layer { crates: &["runtime"], uses: &["component", "model", "otlp", "syntax", "watch"] },
-    Layer { crates: &["e2e"], uses: &["proto"] },
-    Layer { crates: &["testkit"], uses: &["model", "otlp", "proto"] },
-    Layer { crates: &["contract"], uses: &["component", "model", "otlp", "runtime", "syntax", "testkit"] },
+/// The directories of each layer, lowest first. The root crate is above all of them.
+const LAYERS: &[&[&str]] = &[
+    &["crates/base", "proto"],
+    &["crates/formats"],
+    &["crates/clients"],
+    &["crates/engines", "cluster"],
+    &["crates/framework"],
+    &["components"],
+    &["crates/app"],
 ];
 
-/// Component families (`components/*`) must not depend on these crates or on each other.
-const NOT_FOR_FAMILIES: &[&str] = &["runtime", "loadtest", "testkit", "contract"];
+/// Development crates may depend on any layer. Product crates may use them only as dev-dependencies.
+const DEVELOPMENT: &[&str] = &["crates/testing", "tests", "xtask"];
 
-/// The product may depend on any crate. `xtask` depends on no workspace crate.
-const PRODUCT: &str = "collector";
-const CHORES: &str = "xtask";
+/// Dependencies that the layers would allow, as pairs of directories. Components must not depend on the
+/// runtime that hosts them, and the cluster must stay independent of the data that it distributes.
+const FORBIDDEN: &[(&str, &str)] =
+    &[("components", "crates/framework/runtime"), ("cluster", "crates/engines")];
 
-struct Layer {
-    crates: &'static [&'static str],
-    uses: &'static [&'static str],
-}
-
-/// Checks every normal and build dependency between members.
+/// Checks every normal and build dependency between workspace crates.
 ///
 /// # Errors
 ///
@@ -61,38 +36,52 @@ pub fn check() -> Result<()> {
     let metadata =
         run::output(run::cargo().args(["metadata", "--format-version", "1", "--no-deps", "--locked"]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata names no packages")?;
-    let names: Vec<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
-    let mut wrong = Vec::new();
+    let root = metadata["workspace_root"].as_str().context("cargo metadata has no workspace root")?;
+    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let mut violations = Vec::new();
     for package in packages {
-        let from = package["name"].as_str().unwrap_or_default();
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
+        let from = manifest.strip_prefix(root)?.parent().unwrap_or(Path::new(""));
         let dependencies = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
         for dependency in dependencies.iter().filter(|dependency| dependency["kind"] != "dev") {
-            let to = dependency["name"].as_str().unwrap_or_default();
-            if names.contains(&to) && !allowed(from, to) {
-                wrong.push(format!("{from} → {to}"));
+            let Some(path) = dependency["path"].as_str() else { continue };
+            let to = Path::new(path).strip_prefix(root)?;
+            if !is_allowed(from, to) {
+                violations.push(format!("{} → {}", from.display(), to.display()));
             }
         }
     }
-    if wrong.is_empty() {
+    if violations.is_empty() {
         return Ok(());
     }
-    bail!("arrows that docs/development/architecture.md does not allow:\n  {}", wrong.join("\n  "))
+    bail!(
+        "dependencies that violate the layers (docs/development/architecture.md):\n  {}",
+        violations.join("\n  ")
+    )
 }
 
-fn allowed(from: &str, to: &str) -> bool {
-    if from == PRODUCT {
-        return to != CHORES;
+/// Returns whether the crate in the directory `from` may depend on the one in `to`.
+fn is_allowed(from: &Path, to: &Path) -> bool {
+    if DEVELOPMENT.iter().any(|directory| from.starts_with(directory)) {
+        return true;
     }
-    if is_family(from) {
-        return !is_family(to) && !NOT_FOR_FAMILIES.contains(&to) && to != CHORES && to != PRODUCT;
-    }
-    LAYERS.iter().any(|layer| layer.crates.contains(&from) && layer.uses.contains(&to))
+    let (Some(from_layer), Some(to_layer)) = (layer(from), layer(to)) else { return false };
+    let crosses_families = family(from).zip(family(to)).is_some_and(|(from, to)| from != to);
+    let is_forbidden = FORBIDDEN.iter().any(|(user, used)| from.starts_with(user) && to.starts_with(used));
+    to_layer <= from_layer && !crosses_families && !is_forbidden
 }
 
-/// Recognises a crate in `components/*` by its name.
-fn is_family(name: &str) -> bool {
-    name.ends_with("-components")
+/// Returns the index of a crate's layer, or `None` if its directory belongs to no layer.
+fn layer(directory: &Path) -> Option<usize> {
+    if directory.as_os_str().is_empty() {
+        return Some(LAYERS.len());
+    }
+    LAYERS.iter().position(|layer| layer.iter().any(|prefix| directory.starts_with(prefix)))
+}
+
+/// Returns the component family that a crate belongs to.
+fn family(directory: &Path) -> Option<std::path::Component<'_>> {
+    directory.strip_prefix("components").ok()?.components().next()
 }
 
 #[cfg(test)]
@@ -100,19 +89,27 @@ mod checks {
     use super::*;
 
     #[test]
-    fn arrows_point_down_only() {
-        assert!(allowed("runtime", "component"));
-        assert!(allowed("collector", "runtime"));
-        assert!(!allowed("runtime", "discovery-components"));
-        assert!(allowed("discovery-components", "component"));
-        assert!(!allowed("discovery-components", "prometheus-components"));
-        assert!(!allowed("discovery-components", "runtime"));
-        assert!(!allowed("model", "syntax"));
-        assert!(!allowed("unknown", "model"));
+    fn dependencies_point_to_lower_layers() {
+        for (from, to, expected) in [
+            ("crates/framework/runtime", "crates/framework/component", true),
+            ("", "crates/framework/runtime", true),
+            ("components/discovery", "crates/framework/component", true),
+            ("components/loki", "components/loki/stages", true),
+            ("crates/testing/conformance", "crates/framework/runtime", true),
+            ("crates/framework/runtime", "components/discovery", false),
+            ("components/discovery", "components/prometheus", false),
+            ("components/discovery", "crates/framework/runtime", false),
+            ("cluster", "crates/engines/scrape", false),
+            ("crates/base/model", "crates/clients/net", false),
+            ("", "crates/testing/testkit", false),
+            ("crates/unknown", "crates/base/model", false),
+        ] {
+            assert_eq!(is_allowed(Path::new(from), Path::new(to)), expected, "{from} → {to}");
+        }
     }
 
     #[test]
-    fn the_workspace_keeps_its_arrows() {
+    fn workspace_follows_its_layers() {
         check().unwrap();
     }
 }

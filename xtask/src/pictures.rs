@@ -18,5 +18,5 @@ pub fn write() -> Result<()> {
     )?;
     let mut scenario = run::cargo();
     scenario.args(["test", "--test", "scenarios", "--", "browser_cluster"]);
-    run::succeed(scenario.env("DOCS_PICTURES", run::root().join("docs")))
+    run::succeed(scenario.env("DOCS_PICTURES", run::root().join("docs/images")))
 }

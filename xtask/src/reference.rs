@@ -17,10 +17,11 @@ pub fn write() -> Result<()> {
 }
 
 fn write_to(folder: &Path) -> Result<()> {
-    if folder.exists() {
-        std::fs::remove_dir_all(folder)?;
+    // Remove the pages of components that no longer exist. The parent directory also has hand-written pages.
+    let components = folder.join("components");
+    if components.exists() {
+        std::fs::remove_dir_all(components)?;
     }
-    std::fs::create_dir_all(folder)?;
     run::succeed(
         run::cargo()
             .args(["run", "--quiet", "--package", "collector", "--", "tools", "reference"])

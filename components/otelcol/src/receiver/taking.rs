@@ -17,7 +17,7 @@ use push_source::{Intake, Listener, Push, Refusal};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::awaited::Awaited;
-use super::grpc::{self, Code};
+use super::grpc::Code;
 use crate::auth::Handler;
 use crate::expansion;
 use crate::server::{GrpcServer, HttpServer};

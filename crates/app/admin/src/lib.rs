@@ -61,7 +61,7 @@ pub struct Api {
     /// This node's name.
     pub name: Arc<str>,
     /// Triggers configuration reloads.
-    pub reloads: crate::Reloads,
+    pub reloads: Reloads,
     /// The program's own log.
     pub logging: self_telemetry::logging::Logging,
     /// The cluster, if clustering is on.
@@ -205,7 +205,7 @@ async fn ready(State(api): State<Api>) -> Response {
 
 /// Returns why this node is not ready, if it is not.
 fn why_not_ready(api: &Api) -> Option<String> {
-    let outside = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster));
+    let outside = api.cluster.as_ref().filter(|cluster| !is_admitting(cluster));
     match (api.phase.step.load(Ordering::Relaxed), outside) {
         (Phase::READY | Phase::SEEN, Some(cluster)) => {
             let waiting = api.phase.waiting.lock().clone();

@@ -1,6 +1,6 @@
 //! Tests with complete files of each format, and with Alloy's converter test cases.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<String>) {
-    let mut report = Report::new(crate::catalog::test_families());
+    let mut report = Report::new(catalog::test_families());
     let text = convert(text, Some(format), flags, false, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
     let found = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
@@ -89,7 +89,7 @@ fn errors_have_source_line_numbers() {
                 - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
                 - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
                 - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
-    let mut report = Report::new(crate::catalog::test_families());
+    let mut report = Report::new(catalog::test_families());
     convert(file, None, "", false, &mut report).unwrap();
     for wanted in [
         "4: prometheus.remote_write.default: \"x\" should be number",
@@ -119,7 +119,7 @@ fn clustering_applies_to_jobs_but_not_integrations() {
         (format!("receivers: {{prometheus: {{config: {{{jobs}}}}}}}\nexporters: {{debug: }}\n{pipeline}"), 2),
         ("clients: [{url: http://l}]\nscrape_configs: [{job_name: a, journal: {}}]".to_owned(), 0),
     ] {
-        let mut report = Report::new(crate::catalog::test_families());
+        let mut report = Report::new(catalog::test_families());
         let text = convert(&file, None, "", true, &mut report).unwrap();
         assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), shared, "{text}");
         assert!(!report.has_errors, "{:?}", report.lines);
@@ -129,7 +129,7 @@ fn clustering_applies_to_jobs_but_not_integrations() {
 
 #[test]
 fn invalid_result_is_an_error() {
-    let mut report = Report::new(crate::catalog::test_families());
+    let mut report = Report::new(catalog::test_families());
     let file = "receivers: {otlp: {protocols: {grpc: }}}\nprocessors: {batch/a-b: , batch/a_b: }\nexporters: {debug: }\n\
                 service: {pipelines: {traces: {receivers: [otlp], processors: [batch/a-b, batch/a_b], exporters: [debug]}}}";
     convert(file, None, "", false, &mut report).unwrap();
@@ -246,8 +246,7 @@ fn omitted_keys_are_reported_with_their_line() {
             "{file}\n{report:?}"
         );
     }
-    let alloys =
-        convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(crate::catalog::test_families()));
+    let alloys = convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(catalog::test_families()));
     assert!(alloys.unwrap_err().contains("needs no conversion"));
 }
 
@@ -352,7 +351,7 @@ fn report_suggests_additions_for_behavior_differences() {
              prometheus.exporter.blackbox.integrations_blackbox `probe_timeout_offset = \"2s\"`",
         ),
     ] {
-        let mut report = Report::new(crate::catalog::test_families());
+        let mut report = Report::new(catalog::test_families());
         let text = convert(file, Some(format), "", false, &mut report).unwrap();
         assert!(
             !text.contains(absent) && report.lines.concat().contains(wanted),
@@ -403,7 +402,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
             format!("-config.expand-env={} -enable-features={features}", format == Some(Format::Static));
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
         let found =
-            convert(&file, format, &flags, false, &mut Report::new(crate::catalog::test_families())).unwrap();
+            convert(&file, format, &flags, false, &mut Report::new(catalog::test_families())).unwrap();
         if found == wanted {
             same += 1;
         } else {

@@ -368,28 +368,9 @@ mod tests {
     /// The name of each package of the workspace, as its events have it.
     fn crates() -> Vec<String> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
-        let manifest = |path: &str| std::fs::read_to_string(root.join(path).join("Cargo.toml")).unwrap();
-        let workspace = manifest(".");
-        let (_, list) = workspace.split_once("members = [").unwrap();
-        let folders = list
-            .split_once(']')
-            .unwrap()
-            .0
-            .split(',')
-            .map(|folder| folder.trim().trim_matches('"'))
-            .filter(|folder| !folder.is_empty());
-        folders
-            .map(|folder| {
-                manifest(folder)
-                    .split_once("name = \"")
-                    .unwrap()
-                    .1
-                    .split_once('"')
-                    .unwrap()
-                    .0
-                    .replace('-', "_")
-            })
-            .collect()
+        let manifest = std::fs::read_to_string(root.join("Cargo.toml")).unwrap();
+        let local = manifest.lines().filter_map(|line| line.split_once(" = { path = "));
+        local.map(|(name, _)| name.replace('-', "_")).chain(["collector".to_owned()]).collect()
     }
 
     #[test]

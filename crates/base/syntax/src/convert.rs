@@ -34,6 +34,11 @@ pub trait FromValue: Sized {
         Shape::Opaque
     }
 
+    /// Returns the allowed strings, if the type is an enumeration or a collection of one.
+    fn choices() -> Vec<Choice> {
+        Vec::new()
+    }
+
     /// Returns a placeholder for a pending value ([`crate::Scope::awaiting`]), so that the rest of the block
     /// can be checked.
     ///
@@ -42,6 +47,24 @@ pub trait FromValue: Sized {
     /// value is known.
     fn stand_in() -> Option<Self> {
         None
+    }
+}
+
+/// An allowed value of an enumeration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Choice {
+    /// The value as it is written in a configuration.
+    pub name: &'static str,
+    /// The variant's doc comment.
+    pub doc: String,
+}
+
+impl Choice {
+    /// Creates a choice from the lines of its doc comment.
+    #[must_use]
+    pub fn new(name: &'static str, lines: &[&str]) -> Self {
+        let lines: Vec<&str> = lines.iter().map(|line| line.trim()).collect();
+        Self { name, doc: lines.join(" ") }
     }
 }
 
@@ -71,6 +94,8 @@ pub struct TypeInfo {
     pub name: String,
     /// See [`FromValue::shape`].
     pub shape: Shape,
+    /// See [`FromValue::choices`].
+    pub choices: fn() -> Vec<Choice>,
     /// Checks whether a value converts to the type.
     pub check: fn(&Value) -> Result<(), ValueError>,
 }
@@ -79,7 +104,12 @@ impl TypeInfo {
     /// Returns the information for `T`.
     #[must_use]
     pub fn of<T: FromValue>() -> Self {
-        Self { name: T::type_name(), shape: T::shape(), check: |value| T::from_value(value).map(drop) }
+        Self {
+            name: T::type_name(),
+            shape: T::shape(),
+            choices: T::choices,
+            check: |value| T::from_value(value).map(drop),
+        }
     }
 
     /// Returns whether the type is or contains a secret, in which case messages do not quote the source.

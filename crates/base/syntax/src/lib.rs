@@ -113,7 +113,7 @@ pub use block::{
     decode_str, example, unset_variables,
 };
 pub use convert::{
-    ByteSize, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,
+    ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,
     format_duration, go_duration, parse_duration, text_from_value,
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};

@@ -12,7 +12,10 @@ fn every_scenario_is_documented() {
     let list = String::from_utf8(e2e(&["--list"]).unwrap().stdout).unwrap();
     assert!(list.contains("outage-rollout"), "{list}");
     for name in list.lines().filter_map(|line| line.split(' ').next()) {
-        assert!(documentation.contains(&format!("`{name}`")), "docs/development/testing.md does not list `{name}`");
+        assert!(
+            documentation.contains(&format!("`{name}`")),
+            "docs/development/testing.md does not list `{name}`"
+        );
     }
 }
 

@@ -85,7 +85,7 @@ fn encode(families: &[MetricFamily]) -> Vec<u8> {
 mod process {
     use std::collections::BTreeMap;
 
-    use crate::{MetricFamily, SystemTime};
+    use super::{MetricFamily, SystemTime};
     use parking_lot::Mutex;
     use prometheus::core::{Collector, Desc};
     use prometheus::{Counter, Gauge};
@@ -209,7 +209,7 @@ mod process {
 
     #[cfg(test)]
     mod tests {
-        use crate::*;
+        use super::*;
 
         #[test]
         fn traffic_is_counted_per_interface_and_never_decreases() {

@@ -103,8 +103,8 @@ pub(super) fn text(text: &mut String, most: usize) {
 
 #[cfg(test)]
 mod tests {
+    use super::super::page::{self, Page};
     use super::*;
-    use crate::page::{self, Page};
 
     fn shown(part: Part) -> String {
         let mut page = Page { title: String::new(), parts: vec![Part::Split([vec![part], Vec::new()])] };

@@ -19,8 +19,11 @@ const COMPONENTS: usize = 1_000;
 /// A line about a component.
 #[derive(Clone, Debug)]
 pub struct Said {
+    /// When the line was logged.
     pub at: SystemTime,
+    /// The name of its level.
     pub level: &'static str,
+    /// The message and its fields.
     pub text: String,
 }
 

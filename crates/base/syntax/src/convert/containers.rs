@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{FromValue, Shape, ToValue, TypeInfo, ValueError};
+use super::{Choice, FromValue, Shape, ToValue, TypeInfo, ValueError};
 use crate::value::{Object, Value};
 
 impl<T: FromValue> FromValue for Vec<T> {
@@ -25,6 +25,10 @@ impl<T: FromValue> FromValue for Vec<T> {
 
     fn shape() -> Shape {
         Shape::Array(TypeInfo::of::<T>)
+    }
+
+    fn choices() -> Vec<Choice> {
+        T::choices()
     }
 
     /// The placeholder has one element, because validation hooks may require a non-empty list.
@@ -61,6 +65,10 @@ impl<T: FromValue> FromValue for BTreeMap<String, T> {
     fn shape() -> Shape {
         Shape::Map(TypeInfo::of::<T>)
     }
+
+    fn choices() -> Vec<Choice> {
+        T::choices()
+    }
 }
 
 impl<T: ToValue> ToValue for BTreeMap<String, T> {
@@ -84,6 +92,10 @@ impl<T: FromValue> FromValue for Option<T> {
 
     fn shape() -> Shape {
         T::shape()
+    }
+
+    fn choices() -> Vec<Choice> {
+        T::choices()
     }
 
     fn stand_in() -> Option<Self> {
@@ -115,6 +127,10 @@ impl<T: FromValue> FromValue for Box<T> {
     fn shape() -> Shape {
         T::shape()
     }
+
+    fn choices() -> Vec<Choice> {
+        T::choices()
+    }
 }
 
 impl<T: ToValue> ToValue for Box<T> {
@@ -135,6 +151,10 @@ impl<T: FromValue> FromValue for Arc<[T]> {
 
     fn shape() -> Shape {
         Vec::<T>::shape()
+    }
+
+    fn choices() -> Vec<Choice> {
+        T::choices()
     }
 }
 

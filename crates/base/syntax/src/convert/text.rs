@@ -154,6 +154,9 @@ macro_rules! impl_text_value {
         $crate::impl_text_value!($type, "string");
     };
     ($type:ty, $name:expr) => {
+        $crate::impl_text_value!($type, $name, ::std::vec::Vec::new());
+    };
+    ($type:ty, $name:expr, $choices:expr) => {
         impl $crate::FromValue for $type {
             fn from_value(value: &$crate::Value) -> ::core::result::Result<Self, $crate::ValueError> {
                 let text = $crate::text_from_value(value)?;
@@ -166,6 +169,10 @@ macro_rules! impl_text_value {
 
             fn shape() -> $crate::Shape {
                 $crate::Shape::Scalar
+            }
+
+            fn choices() -> ::std::vec::Vec<$crate::Choice> {
+                $choices
             }
         }
 
@@ -197,11 +204,11 @@ macro_rules! impl_text_value {
 macro_rules! text_enum {
     (
         $(#[$meta:meta])*
-        $vis:vis enum $name:ident { $( $(#[$variant_meta:meta])* $variant:ident = $text:literal ),+ $(,)? }
+        $vis:vis enum $name:ident { $( $(#[doc = $doc:literal])* $variant:ident = $text:literal ),+ $(,)? }
     ) => {
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        $vis enum $name { $( $(#[$variant_meta])* $variant ),+ }
+        $vis enum $name { $( $(#[doc = $doc])* $variant ),+ }
 
         impl $name {
             /// All variants in order.
@@ -233,6 +240,10 @@ macro_rules! text_enum {
             }
         }
 
-        $crate::impl_text_value!($name);
+        $crate::impl_text_value!(
+            $name,
+            "string",
+            ::std::vec![$($crate::Choice::new($text, &[$($doc),*])),+]
+        );
     };
 }

@@ -1,0 +1,63 @@
+//! Renders the attributes of a schema as Markdown tables.
+
+use std::fmt::Write as _;
+
+use syntax::{Field, FieldKind, Schema};
+
+/// Returns the table of a block's arguments, or `None` if it has none.
+pub(super) fn arguments(schema: &Schema) -> Option<String> {
+    let mut rows = String::new();
+    for field in attributes(schema) {
+        let required = if field.required { "yes" } else { "no" };
+        let (default, description) = (default(field), description(field));
+        let _ = writeln!(
+            rows,
+            "| `{}` | {} | {default} | {required} | {description} |",
+            field.name, field.type_name
+        );
+    }
+    (!rows.is_empty())
+        .then(|| format!("| Name | Type | Default | Required | Description |\n|---|---|---|---|---|\n{rows}"))
+}
+
+/// Returns the table of a component's exports, or `None` if it has none.
+pub(super) fn exports(schema: &Schema) -> Option<String> {
+    let mut rows = String::new();
+    for field in attributes(schema) {
+        let _ = writeln!(rows, "| `{}` | {} | {} |", field.name, field.type_name, cell(field.doc));
+    }
+    (!rows.is_empty()).then(|| format!("| Name | Type | Description |\n|---|---|---|\n{rows}"))
+}
+
+fn attributes(schema: &Schema) -> impl Iterator<Item = &Field> {
+    schema.fields.iter().filter(|field| field.kind == FieldKind::Attribute)
+}
+
+/// Returns the table cell with an attribute's default value.
+pub(super) fn default(field: &Field) -> String {
+    field.default.as_ref().map(|default| cell(&format!("`{default}`"))).unwrap_or_default()
+}
+
+/// Returns an attribute's doc comment, followed by its allowed values if it is an enumeration.
+fn description(field: &Field) -> String {
+    let mut text = cell(field.doc);
+    for choice in field.type_info.iter().flat_map(|info| (info.choices)()) {
+        let _ = write!(text, "<br>`\"{}\"`: {}", cell(choice.name), cell(&choice.doc));
+    }
+    text
+}
+
+/// Returns a doc comment as a table cell.
+pub(super) fn cell(doc: &str) -> String {
+    prose(doc).replace('|', "\\|").replace('\n', " ")
+}
+
+/// Returns the first sentence of a doc comment as a table cell.
+pub(super) fn first_sentence(doc: &str) -> String {
+    cell(doc).split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned()
+}
+
+/// Returns a doc comment without the brackets of rustdoc links, which Markdown would display.
+pub(super) fn prose(doc: &str) -> String {
+    doc.replace("[`", "`").replace("`]", "`")
+}
