@@ -191,7 +191,7 @@ mod tests {
         let error = |yaml: &str| from_yaml(yaml.as_bytes(), META).unwrap_err();
         assert_eq!(
             error("- targets: [a]\n  labels: {r: 1, r: 2}\n"),
-            "line 2, column 18: the key r is there twice; leave one out"
+            "line 2, column 18: duplicate key r; remove one of them"
         );
         assert!(error("- target: [a]\n").contains("target"), "{}", error("- target: [a]\n"));
         for yaml in [
