@@ -66,7 +66,7 @@ async fn until_held(process: &Process, address: &str, component: &str) {
         let (status, body) = ready(address).await;
         assert_ne!(status, 200, "the node is ready without targets");
         let log = std::fs::read_to_string(process.log()).unwrap();
-        body.contains(component) && body.contains("403") && log.contains("takes no targets until")
+        body.contains(component) && body.contains("403") && log.contains("accepts no targets until")
     })
     .await;
     let (_, peers) = get(&format!("http://{address}/api/v0/web/peers")).await;

@@ -156,7 +156,7 @@ async fn long_problem_list_is_truncated_with_a_count() {
         crate::logs::start(folder.path(), "many", &(0..120).map(dead).collect::<String>());
     let page = async || get(&format!("http://{address}")).await.1;
     until("all components are unhealthy", PATIENCE, async || {
-        page().await.starts_with("120 of 120 components do not work")
+        page().await.starts_with("120 of 120 components are unhealthy")
     })
     .await;
     let page = page().await;
@@ -202,6 +202,6 @@ async fn ui_works_with_keyboard_only_and_without_scripts() {
     browser.write("nothing is like this").await;
     browser.press("Enter").await;
     browser
-        .until("the filter works", "document.querySelector('h1').innerText === 'No target is like this'")
+        .until("the filter works", "document.querySelector('h1').innerText === 'No targets match'")
         .await;
 }

@@ -111,7 +111,7 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
 
     browser.open(&url).await;
     let says = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
-    for text in ["Everything works", "samples/s", "log entries/s", "spans/s"] {
+    for text in ["All components are healthy", "samples/s", "log entries/s", "spans/s"] {
         browser.until(text, &says(text)).await;
     }
     targets.set_down(7, true);
@@ -142,7 +142,7 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
 
     browser.open(&format!("{url}/clustering")).await;
     nodes[2].signal(Signal::Pause);
-    let is_named = format!("{} || {}", says("node-3 did not tell"), says("node-3 was lost"));
+    let is_named = format!("{} || {}", says("node-3 did not report"), says("node-3 was lost"));
     browser.until("the unresponsive node is named", &is_named).await;
     assert!(!page("/clustering").await.starts_with("3 nodes share"));
 }

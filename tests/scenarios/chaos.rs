@@ -73,7 +73,7 @@ async fn invalid_usage_exits_with_2() {
         (vec![], "--seed"),
         (vec!["--seed", "9-1"], "not a seed or an ascending range"),
         (vec!["--seed", "1", "--jobs", "0"], "--jobs"),
-        (vec!["--seed", "1", "--binary", "/does/not/exist"], "there is no such file"),
+        (vec!["--seed", "1", "--binary", "/does/not/exist"], "no such file"),
         (vec!["--seed", "1", "--binary", not_executable.path().to_str().unwrap()], "run --help` failed"),
     ] {
         let output = chaos(&arguments).await;

@@ -366,7 +366,7 @@ async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
     })
     .await;
     let (_, scrape) = running.get("/api/v0/web/components/prometheus.scrape.dead").await;
-    assert!(scrape.contains("none of 1 targets can be scraped"), "{scrape}");
+    assert!(scrape.contains("all 1 targets are down"), "{scrape}");
     let (_, targets) = running.get("/api/v1/targets").await;
     assert!(targets.contains("\"health\":\"down\""), "{targets}");
     let (_, metrics) = running.get("/metrics").await;
@@ -408,7 +408,7 @@ async fn every_page_is_served_as_html_and_text() {
     let config = format!("{config}discovery.relabel \"many\" {{\n\ttargets = [{many}]\n}}\n");
     let running = Running::start(folder.path(), &config).await;
     until("the target is down", Duration::from_secs(20), || async {
-        running.get("/").await.1.starts_with("1 of 2 components does not work")
+        running.get("/").await.1.starts_with("1 of 2 components is unhealthy")
     })
     .await;
     let (_, targets) = running.get("/api/v1/targets").await;
@@ -417,7 +417,7 @@ async fn every_page_is_served_as_html_and_text() {
         ("/component/prometheus.scrape.dead", "scrape_interval"),
         ("/targets?health=down", "http://127.0.0.1:1/metrics"),
         (&*format!("/target/prometheus.scrape.dead/{key}"), "Connection refused"),
-        ("/clustering", "This collector runs alone"),
+        ("/clustering", "Clustering is disabled"),
         ("/graph", "2 components"),
         ("/component/discovery.relabel.many", "targets: 20 elements"),
         ("/component/discovery.relabel.many/arguments/targets?q=h17", "h17"),
@@ -521,7 +521,7 @@ async fn second_signal_exits_without_waiting_for_hung_receiver() {
     let _request =
         tokio::time::timeout(PATIENCE, receiver.accept()).await.expect("a request is sent").unwrap();
     running.ended_in_a_hurry().await;
-    assert!(running.log().contains("told to exit a second time"), "{}", running.log());
+    assert!(running.log().contains("received a second exit signal"), "{}", running.log());
 }
 
 /// A configuration that scrapes the collector itself and writes to `receiver`.
@@ -605,7 +605,7 @@ async fn log_level_can_be_changed_temporarily_without_reload() {
     assert_eq!(running.get("/-/reload").await.0, 200);
     assert!(running.log().contains("configuration reloaded"), "{}", running.log());
     assert_eq!(hash(running.get("/metrics").await.1), before);
-    assert_eq!(ask(&["info", "--for", "0"]).await, "info until the next start, then warn\n");
+    assert_eq!(ask(&["info", "--for", "0"]).await, "info until the next restart, then warn\n");
     assert_eq!(ask(&["configured"]).await, "warn\n");
     let refused = run(&["log-level", "--server", &running.address, "loud"]).await;
     assert!(refused.status.code() == Some(2) && stderr(&refused).contains("debug"), "{}", stderr(&refused));

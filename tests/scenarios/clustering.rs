@@ -51,7 +51,7 @@ async fn clock_skew_is_exposed_and_logged_once() {
     assert!(matches!(skews[..], [None, Some(2.5..3.5)]), "{peers}");
     pause(4).await;
     let log = std::fs::read_to_string(first.log()).unwrap();
-    let told: Vec<_> = log.lines().filter(|line| line.contains("clock differs")).collect();
+    let told: Vec<_> = log.lines().filter(|line| line.contains("clock is skewed")).collect();
     assert!(told.len() == 1 && told[0].contains("peer=second") && told[0].contains("NTP"), "{told:#?}");
 }
 
@@ -110,7 +110,7 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     let partial = ask().await;
     let warnings = partial["warnings"].to_string();
     assert!(
-        warnings.contains("partial answer") && warnings.contains(cluster.node(2).unwrap().name()),
+        warnings.contains("partial response") && warnings.contains(cluster.node(2).unwrap().name()),
         "{partial}"
     );
     cluster.node(2).unwrap().resume();
@@ -119,6 +119,6 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     // missing.
     cluster.node(2).unwrap().pause();
     let told = String::from_utf8(told("nodes", "table").await.stderr).unwrap();
-    assert!(told.starts_with("Warning: partial answer"), "{told}");
+    assert!(told.starts_with("Warning: partial response"), "{told}");
     cluster.node(2).unwrap().resume();
 }

@@ -51,7 +51,7 @@ async fn each_example_is_formatted_and_runs() {
                 );
                 let (status, text) = get(&format!("http://{address}/-/ready")).await;
                 // No Kubernetes cluster is available.
-                status == 200 || text.contains("remote.kubernetes.") && text.contains("does not run yet")
+                status == 200 || text.contains("remote.kubernetes.") && text.contains("is not running yet")
             })
             .await;
         });

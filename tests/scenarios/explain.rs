@@ -84,8 +84,8 @@ async fn cluster_explains_targets_and_predicts_moves() {
     searches(&cluster).await;
     foretells_a_newcomer(&cluster).await;
     for (question, part) in [
-        (&["explain", "http://nowhere"][..], "knows no target like"),
-        (&["simulate", "--remove=stranger"], "stranger owns nothing here"),
+        (&["explain", "http://nowhere"][..], "no target on this node matches"),
+        (&["simulate", "--remove=stranger"], "stranger: it is not a participant"),
         (&["simulate"], "--add N"),
     ] {
         let error = ask(&cluster, question).await.unwrap_err();
@@ -128,9 +128,9 @@ async fn target_dropped_by_one_job_and_scraped_by_another_reports_both() {
     for (path, wanted, kind, part) in [
         ("targets?limit=-1", 400, "bad_data", "limit"),
         ("dropped?after=x", 400, "bad_data", "after"),
-        ("cluster/explain", 400, "bad_data", "name a target"),
+        ("cluster/explain", 400, "bad_data", "specify a target"),
         ("log/%ff", 400, "bad_data", "UTF-8"),
-        ("debug/nothing", 404, "not_found", "no such component"),
+        ("debug/nothing", 404, "not_found", "component does not exist"),
     ] {
         let (status, answer) = ask(path).await;
         assert_eq!((status, answer["errorType"].as_str()), (wanted, Some(kind)), "{path}: {answer}");

@@ -52,7 +52,7 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     until("the collector waits for the secret", PATIENCE, || async {
         let (status, text) = get(&format!("http://{api}/-/ready")).await;
         status == 503
-            && text.contains("remote.kubernetes.secret.receiver does not run yet")
+            && text.contains("remote.kubernetes.secret.receiver is not running yet")
             && text.contains("404")
     })
     .await;

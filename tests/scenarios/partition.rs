@@ -194,7 +194,7 @@ async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
             );
         }
         let log = std::fs::read_to_string(nodes[cut_off - 1].log()).unwrap();
-        assert!(log.contains("no majority of the cluster hears this node"), "{log}");
+        assert!(log.contains("quorum lost"), "{log}");
 
         island.link(cut_off, "up").await;
         until("all nodes share the targets again", Duration::from_secs(20), || async {

@@ -80,7 +80,7 @@ async fn short_pause_is_tolerated_and_long_pause_triggers_takeover() {
         let report = keeps_its_promises_in(folder.path(), 4, steps).await;
         // Check the log rather than moved targets, because some targets move when the first placement table
         // takes effect.
-        let missed = logged(folder.path(), "a node was lost");
+        let missed = logged(folder.path(), "node lost without leaving gracefully");
         assert_eq!(
             missed.len(),
             3,

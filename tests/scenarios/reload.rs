@@ -78,7 +78,7 @@ async fn port_in_use_fails_reload_until_it_is_free() {
         let [old, new] = [free_port(), free_port()];
         collector.assert_accepts(&on(old)).await;
         let in_use = TcpListener::bind(("127.0.0.1", new)).unwrap();
-        collector.assert_rejects(&on(new), &format!("can't listen on 127.0.0.1:{new}")).await;
+        collector.assert_rejects(&on(new), &format!("listen on 127.0.0.1:{new}")).await;
         assert!(is_listening(old), "{listener}");
         assert_eq!(collector.get("/-/healthy").await.0, 500, "{listener}");
         drop(in_use);
@@ -100,7 +100,7 @@ async fn failing_listener_rolls_back_other_listeners() {
     let collector = Collector::start(&directory, &config(grpc, http)).await;
     let _in_use = TcpListener::bind(("127.0.0.1", taken)).unwrap();
     for bad in [config(free, taken), config(taken, free)] {
-        collector.assert_rejects(&bad, "can't listen on").await;
+        collector.assert_rejects(&bad, "cannot listen on").await;
         assert!(is_listening(grpc) && is_listening(http) && !is_listening(free));
     }
 }

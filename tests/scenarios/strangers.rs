@@ -101,7 +101,7 @@ async fn ten_thousand_connections_block_no_client_and_bound_memory() {
         // A cluster-wide query uses the streams between the nodes.
         until("a peer's query succeeds", Duration::from_secs(20), || async {
             let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
-            status == 200 && !targets.contains("partial answer")
+            status == 200 && !targets.contains("partial response")
         })
         .await;
         let grown = peak(&node).saturating_sub(before);
@@ -137,7 +137,7 @@ async fn repeated_violations_are_all_counted_and_logged_once() {
         metric(&node, "collector_cluster_rejected_peers_total").await == 400.0
     })
     .await;
-    let told = lines(&node, "refused a peer");
+    let told = lines(&node, "rejected a peer");
     assert_eq!(told.len(), 2, "{told:#?}");
     assert!(told.iter().all(|line| line.contains("address=127.0.0.1")), "{told:#?}");
 }
@@ -196,7 +196,7 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         println!("rogue node: {} MiB more", grown >> 20);
         assert!(grown <= ABSURDITY_MAY_COST, "grew by {} MiB", grown >> 20);
         assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
-        let told = lines(&node, "dropped a node's message");
+        let told = lines(&node, "dropped a peer's message");
         assert_eq!(told.len(), 2, "garbage of two kinds: {told:#?}");
         assert!(lines(&node, "").len() < 3_000, "the log has {} lines", lines(&node, "").len());
     })

@@ -118,7 +118,7 @@ async fn certificates_and_key_rotate_without_restart() {
     })
     .await;
     let log = std::fs::read_to_string(first.log()).unwrap();
-    assert!(log.contains("holds no PEM certificate"), "{log}");
+    assert!(log.contains("contains no PEM certificate"), "{log}");
     assert_eq!(
         (ready(&address).await.0, nodes(&address).await),
         (200, 2),

@@ -79,7 +79,7 @@ async fn mysql() {
     let some = scrape(&bench.ours("mysql.some")).await;
     let success = |name: &str| some[&format!("mysql_exporter_collector_success{{collector=collect.{name}}}")];
     assert_eq!((success("global_status"), success("slave_status")), (1.0, 0.0));
-    assert!(bench.health("mysql.some").await.contains("the collector slave_status has failed"));
+    assert!(bench.health("mysql.some").await.contains("collector slave_status failed"));
     assert!(bench.health("mysql.none").await.contains("Access denied"));
     bench.assert_follows("server", "mysql.all", "mysql_up{}").await;
 }
@@ -137,7 +137,7 @@ async fn postgres() {
     let some = scrape(&bench.ours("postgres.some")).await;
     let success = |name: &str| some[&format!("pg_scrape_collector_success{{collector={name}}}")];
     assert_eq!((success("database"), success("locks")), (1.0, 0.0));
-    assert!(bench.health("postgres.some").await.contains("the collector locks has failed"));
+    assert!(bench.health("postgres.some").await.contains("collector locks failed"));
     assert_eq!(scrape(&bench.ours("postgres.none")).await["pg_up{}"], 0.0);
     assert!(bench.health("postgres.none").await.contains("password authentication failed"));
     bench.assert_follows("server", "postgres.all", "pg_up{}").await;

@@ -230,7 +230,7 @@ async fn missing_or_hanging_bus_fails_only_systemd_collector() {
         })
         .await;
     };
-    fails_alone("mount the machine's socket").await;
+    fails_alone("mount the host's socket").await;
     let _deaf = std::os::unix::net::UnixListener::bind(Path::new(&socket)).unwrap();
-    fails_alone("no answer within").await;
+    fails_alone("no response within").await;
 }

@@ -63,7 +63,7 @@ async fn invalid_file_keeps_last_valid_targets() {
     running.next_targets().await;
     replace(&a, "[{");
     let message = running.until("unhealthy", "a.json").await;
-    assert!(message.starts_with("2 targets, some from before or missing: "), "{message}");
+    assert!(message.starts_with("2 targets, some stale or missing: "), "{message}");
     replace(&b, &json("b:2"));
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:2", &b)]);
     assert!(
@@ -132,7 +132,7 @@ async fn unreadable_new_files_keep_previous_targets() {
     running.update(&format!("files = [{b:?}]\nrefresh_interval = \"{NEVER}\""));
     let message = running.until("unhealthy", "b.json: ").await;
     assert!(
-        message.starts_with(&format!("1 targets stay from before, found by {}: ", a.display())),
+        message.starts_with(&format!("keeping 1 previous targets, discovered from {}: ", a.display())),
         "{message}"
     );
     replace(&b, &json("b:1"));

@@ -64,7 +64,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
         *now.lock() = fault;
         let message = running.until("unhealthy", cause).await;
         assert!(
-            message.starts_with("1 targets stay from before: ") && message.contains(&server.url),
+            message.starts_with("keeping 1 previous targets: ") && message.contains(&server.url),
             "{message}"
         );
         assert!(running.is_quiet());
@@ -86,7 +86,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
 async fn unresponsive_server_times_out_without_blocking() {
     let server = Server::start(|_| None).await;
     let running = start(&server.url, "refresh_interval = \"30ms\"");
-    running.until("unhealthy", "no answer within 30ms").await;
+    running.until("unhealthy", "no response within 30ms").await;
     let other = Server::start(|_| Some(json(OTHER))).await;
     let mut running_long = start(&server.url, "refresh_interval = \"1h\"");
     while server.asked.lock().len() < 2 {
@@ -107,12 +107,12 @@ async fn new_arguments_keep_old_targets_until_first_success() {
     running.update("url = \"http://127.0.0.1:1/\"");
     let message = running.until("unhealthy", "http://127.0.0.1:1/").await;
     assert!(
-        message.starts_with(&format!("1 targets stay from before, found by {}: ", server.url)),
+        message.starts_with(&format!("keeping 1 previous targets, discovered from {}: ", server.url)),
         "{message}"
     );
     assert!(running.is_quiet());
     running.update(&format!("url = \"{}\"\ntls_config {{\nca_pem = \"x\"\n}}", server.url));
-    running.until("unhealthy", "the last good arguments stay: tls_config").await;
+    running.until("unhealthy", "keeping the last valid arguments: tls_config").await;
     let other = Server::start(|_| Some(json(OTHER))).await;
     running.update(&format!("url = \"{}\"", other.url));
     assert!(running.next_targets().await[0].contains("b:1"));

@@ -34,7 +34,7 @@ async fn pod_targets_survive_api_server_outage() {
     // The new arguments require a list that cannot be fetched while the server is down.
     let url = server.url();
     running.update(&format!("api_server = \"{url}\"\nrole = \"pod\"\nselectors {{\nrole = \"pod\"\nfield = \"spec.nodeName=n\"\n}}"));
-    running.until("unhealthy", "1 targets stay").await;
+    running.until("unhealthy", "keeping 1 previous targets").await;
     assert!(running.is_quiet(), "nothing is exported before the list completes");
     server.faults(|faults| faults.is_away = false);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80", "10.0.0.2:80"]);
@@ -116,7 +116,7 @@ async fn node_role_ignores_namespaces() {
 #[test]
 fn rejects_invalid_arguments_with_reason() {
     for (body, part) in [
-        ("role = \"pods\"", "\"pods\" is none of node, pod, service, endpoints, endpointslice, ingress"),
+        ("role = \"pods\"", "\"pods\" is not one of node, pod, service, endpoints, endpointslice, ingress"),
         ("role = \"pod\"\nbearer_token = \"hunter2\"", "require api_server"),
         ("role = \"pod\"\napi_server = \"http://x\"\nkubeconfig_file = \"y\"", "cannot be used together"),
         ("role = \"pod\"\nkubeconfig_file = \"y\"\nnamespaces {\nown_namespace = true\n}", "own_namespace"),

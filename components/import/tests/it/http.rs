@@ -39,7 +39,7 @@ async fn definitions_are_exported_once_per_change() {
     assert_eq!(first.files[0].0, server.url("/lib/a.alloy"));
     assert!(first.files[0].1.ends_with("one\r\n"));
     assert_eq!(first.directory, server.url("/lib/"));
-    running.until("healthy", "got definitions").await;
+    running.until("healthy", "retrieved definitions").await;
     drop(server.take());
     testkit::until("the component polls again", || {
         server.take().iter().any(|asked| asked.headers()["x-me"] == "1")

@@ -354,7 +354,7 @@ async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
         syntax::decode_str::<Arguments>(&format!("endpoint {{\nurl = {url:?}\n{more}\n}}"), &Scope::new())
     };
     let error = decode("tls_config {\nca_pem = \"x\"\n}").unwrap_err().to_string();
-    assert!(error.contains("tls_config.ca_pem: holds no PEM certificate"), "{error}");
+    assert!(error.contains("tls_config.ca_pem: contains no PEM certificate"), "{error}");
     let folder = tempfile::tempdir().unwrap();
     let (mut component, to, setup) = write(folder.path(), &url, "");
     // Simulates a host-specific error that decoding cannot detect.
@@ -362,7 +362,7 @@ async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
     arguments.endpoint[0].http_client.tls_config.ca_pem = "x".to_owned();
     component.update(arguments, &setup).await;
     let message = setup.health().get().message;
-    assert!(message.starts_with("the last good arguments stay: endpoint "), "{message}");
+    assert!(message.starts_with("keeping the last valid arguments: endpoint "), "{message}");
     send(&to, &[("app", "a")], &["line"], &Receipt::default());
     assert_eq!(end(component).await, (0, 0));
     assert_eq!(receiver.answered.load(Ordering::SeqCst), 1);

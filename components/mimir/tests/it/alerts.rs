@@ -70,7 +70,7 @@ async fn uploaded_config_matches_operator_output() {
 
     // A failing API server must not cause routes to be removed.
     api.faults(|faults| faults.refuse = Some(("/secrets/s".to_owned(), Refusal::new(503, "", "later"))));
-    running.until("unhealthy", "answers 503").await;
+    running.until("unhealthy", "returned 503").await;
     assert_eq!(told.lock().clone().unwrap(), found);
     api.faults(|faults| faults.refuse = None);
 
@@ -96,7 +96,7 @@ async fn redirect_that_drops_the_body_is_a_failure() {
     })
     .await;
     let running = start(&api, &mimir.url(""));
-    running.until("unhealthy", "set address to where it leads").await;
+    running.until("unhealthy", "set address to the redirect target").await;
     running.stop().await;
 }
 

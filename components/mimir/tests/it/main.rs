@@ -96,11 +96,11 @@ async fn rejected_group_is_reported_and_does_not_block_others() {
     until("the valid group", || ruler.names() == ["good"]).await;
     let told = running.until("unhealthy", "group bad of alloy/shop/r/").await;
     assert!(
-        told.contains("answers 400 Bad Request: cannot parse") && told.contains("shop/r, group odd"),
+        told.contains("returned 400 Bad Request: cannot parse") && told.contains("shop/r, group odd"),
         "{told}"
     );
     ruler.refuse_all(true);
-    running.until("unhealthy", "answers 500").await;
+    running.until("unhealthy", "returned 500").await;
     assert_eq!(ruler.names(), ["good"]);
     ruler.refuse_all(false);
     running.until("unhealthy", "group bad").await;
@@ -132,9 +132,9 @@ fn invalid_arguments_are_rejected_with_a_reason() {
         ),
         (
             "extra_query_matchers {\nmatcher {\nname = \"a\"\nmatch_type = \"=\"\n}\n}",
-            "needs either value or value_from_label",
+            "must set exactly one of value and value_from_label",
         ),
-        ("rule_selector {\nmatch_expression {\nkey = \"a\"\noperator = \"In\"\n}\n}", "needs values"),
+        ("rule_selector {\nmatch_expression {\nkey = \"a\"\noperator = \"In\"\n}\n}", "requires values"),
     ] {
         let error = error(body);
         assert!(error.contains(part), "{body}: {error}");

@@ -419,7 +419,7 @@ async fn targets_update_while_monitor_or_server_fails() {
     let refusal = testkit::kubernetes::Refusal::new(500, "InternalError", "etcd is away");
     server.faults(|faults| faults.refuse = Some(("/podmonitors".to_owned(), refusal)));
     world.update(&server, "selector {\nmatch_labels = {\"team\" = \"x\"}\n}");
-    world.told("can't watch podmonitors").await;
+    world.told("cannot watch podmonitors").await;
     assert_eq!(world.targets().len(), 2, "targets are kept while the watch fails");
     server.faults(|faults| faults.refuse = None);
     world.expect(&[]).await;
@@ -441,5 +441,5 @@ fn invalid_arguments_are_rejected() {
     let error = check("selector {\nmatch_expression {\nkey = \"a\"\noperator = \"In\"\n}\n}")
         .unwrap_err()
         .to_string();
-    assert!(error.contains("In for the label a needs values"), "{error}");
+    assert!(error.contains("In for label a requires values"), "{error}");
 }

@@ -22,7 +22,7 @@ fn value(running: &Running, name: &str) -> Option<OptionalSecret> {
 async fn secret_is_exported_once_it_exists_and_follows_changes() {
     let server = ApiServer::start().await;
     let mut running = start(&server, "secret", "");
-    running.until("unhealthy", "secret a/x: the API server answers 404 Not Found").await;
+    running.until("unhealthy", "secret a/x: the API server returned 404 Not Found").await;
     assert!(running.is_quiet(), "nothing is exported before the secret exists");
     let secret = |data: serde_json::Value| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "x", "namespace": "a"}, "data": data});
     // "hunter2", and bytes that are not valid UTF-8.
@@ -30,7 +30,7 @@ async fn secret_is_exported_once_it_exists_and_follows_changes() {
     running.next().await;
     assert_eq!(value(&running, "password"), Some(OptionalSecret::hidden("hunter2")));
     assert!(value(&running, "binary").is_none() && value(&running, "empty").is_some());
-    running.until("healthy", "got secret").await;
+    running.until("healthy", "retrieved secret").await;
     assert!(!running.debug_info().await.contains("hunter2"));
     server.faults(|faults| faults.is_away = true);
     running.until("unhealthy", "polling failed").await;
@@ -52,5 +52,5 @@ async fn config_map_is_plain_text_and_403_names_required_role() {
     server.allow("t", "a", "collector");
     let refused = start(&server, "configmap", "bearer_token = \"t\"");
     let told = refused.until("unhealthy", "403").await;
-    assert!(told.contains("a Role in the namespace a with the rule apiGroups: [\"\"], resources: [\"configmaps\"], verbs: [\"get\"]"), "{told}");
+    assert!(told.contains("a Role in namespace a with the rule apiGroups: [\"\"], resources: [\"configmaps\"], verbs: [\"get\"]"), "{told}");
 }

@@ -282,7 +282,7 @@ async fn invalid_or_oversized_pod_list_is_an_error() {
     for body in ["", "hunter2", "{}"] {
         let api = Api::start(move |_| (200, body.to_owned())).await;
         let error = error(&api.source("provider=k8s")).await;
-        assert!(error.cause.contains("no list of pods") && !error.cause.contains("hunter2"), "{error:?}");
+        assert!(error.cause.contains("not a list of pods") && !error.cause.contains("hunter2"), "{error:?}");
     }
     let huge = Api::start(|_| (200, " ".repeat((64 << 20) + 1))).await;
     let error = error(&huge.source("provider=k8s")).await;
@@ -358,8 +358,8 @@ async fn kubeconfig_provides_server_and_credentials() {
     );
     assert_eq!(api.last().token, "Basic dTpw");
     for (user, ca, part) in [
-        ("token: hunter2, client-key-data: hunter2", "", "client-key-data is not base64"),
-        ("token: [hunter2]", "", "is no kubeconfig"),
+        ("token: hunter2, client-key-data: hunter2", "", "client-key-data is not valid base64"),
+        ("token: [hunter2]", "", "invalid kubeconfig"),
         ("token: hunter2", "proxy-url: 'ftp://hunter2'", "proxy-url"),
     ] {
         let path = kubeconfig(user, ca);

@@ -217,7 +217,7 @@ pub(crate) fn own(api: &Api) -> Vec<Problem> {
             continue;
         }
         let (state, what) = match health.state {
-            HealthState::Unhealthy if down.contains(id) && message.starts_with("none of ") => continue,
+            HealthState::Unhealthy if down.contains(id) && message.starts_with("all ") => continue,
             HealthState::Unhealthy if message.starts_with("endpoint ") => {
                 (Severity::Unhealthy, "Delivery to an endpoint is failing")
             }
