@@ -228,12 +228,15 @@ pub struct Switch {
 
 /// Defines `resource_attributes` blocks. Each entry gives an attribute and whether it is enabled by default.
 macro_rules! attributes {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident = $text:literal $default:literal,)+ })+) => {$(
+    ($(
+        $(#[$doc:meta])*
+        $name:ident { $($(#[$field_doc:meta])* $field:ident = $text:literal $default:literal,)+ }
+    )+) => {$(
         $(#[$doc])*
         #[derive(Block, Clone, Debug, Default, PartialEq)]
         pub struct $name {
             $(
-                #[doc = $text]
+                $(#[$field_doc])*
                 #[syntax(block, name = $text)]
                 pub $field: Option<Switch>,
             )+
@@ -253,76 +256,135 @@ macro_rules! attributes {
 attributes! {
     /// The attributes of the `system` detector.
     SystemAttributes {
+        /// CPU architecture, such as `amd64` or `arm64`. Disabled by default.
         host_arch = "host.arch" false,
+        /// CPU cache size in KB, from `/proc/cpuinfo`. Disabled by default.
         host_cpu_cache_l2_size = "host.cpu.cache.l2.size" false,
+        /// CPU family. Disabled by default.
         host_cpu_family = "host.cpu.family" false,
+        /// CPU model number. Disabled by default.
         host_cpu_model_id = "host.cpu.model.id" false,
+        /// CPU model name. Disabled by default.
         host_cpu_model_name = "host.cpu.model.name" false,
+        /// CPU stepping (revision). Disabled by default.
         host_cpu_stepping = "host.cpu.stepping" false,
+        /// CPU vendor, such as `GenuineIntel`. Disabled by default.
         host_cpu_vendor_id = "host.cpu.vendor.id" false,
+        /// Machine ID, from `/etc/machine-id` or `/var/lib/dbus/machine-id`. Disabled by default.
         host_id = "host.id" false,
+        /// List of network interface names. Disabled by default.
         host_interface = "host.interface" false,
+        /// List of IP addresses, excluding loopback addresses. Disabled by default.
         host_ip = "host.ip" false,
+        /// List of MAC addresses. Disabled by default.
         host_mac = "host.mac" false,
+        /// Hostname, from `hostname_sources`. Enabled by default.
         host_name = "host.name" true,
+        /// Kernel release. Disabled by default.
         os_build_id = "os.build.id" false,
+        /// `PRETTY_NAME` from `/etc/os-release`. Disabled by default.
         os_description = "os.description" false,
+        /// `NAME` from `/etc/os-release`. Disabled by default.
         os_name = "os.name" false,
+        /// Operating system type, always `linux`. Enabled by default.
         os_type = "os.type" true,
+        /// `VERSION_ID` from `/etc/os-release`. Disabled by default.
         os_version = "os.version" false,
     }
     /// The attributes of the `kubernetes_node` detector.
     NodeAttributes {
+        /// Node name, from the variable that `node_from_env_var` names. Enabled by default.
         k8s_node_name = "k8s.node.name" true,
+        /// Has no effect: the detector does not look up the node UID. Enabled by default.
         k8s_node_uid = "k8s.node.uid" true,
     }
     /// The attributes of the `ec2` detector.
     Ec2Attributes {
+        /// AWS account ID. Enabled by default.
         cloud_account_id = "cloud.account.id" true,
+        /// Availability zone of the instance. Enabled by default.
         cloud_availability_zone = "cloud.availability_zone" true,
+        /// Cloud platform, always `aws_ec2`. Enabled by default.
         cloud_platform = "cloud.platform" true,
+        /// Cloud provider, always `aws`. Enabled by default.
         cloud_provider = "cloud.provider" true,
+        /// Region of the instance. Enabled by default.
         cloud_region = "cloud.region" true,
+        /// Instance ID. Enabled by default.
         host_id = "host.id" true,
+        /// AMI ID. Enabled by default.
         host_image_id = "host.image.id" true,
+        /// Hostname of the instance. Enabled by default.
         host_name = "host.name" true,
+        /// Instance type, such as `m5.large`. Enabled by default.
         host_type = "host.type" true,
     }
     /// The attributes of the `gcp` detector.
     GcpAttributes {
+        /// Project ID. Enabled by default.
         cloud_account_id = "cloud.account.id" true,
+        /// Availability zone of the instance. Enabled by default.
         cloud_availability_zone = "cloud.availability_zone" true,
+        /// `gcp_kubernetes_engine` on GKE, otherwise `gcp_compute_engine`. Enabled by default.
         cloud_platform = "cloud.platform" true,
+        /// Cloud provider, always `gcp`. Enabled by default.
         cloud_provider = "cloud.provider" true,
+        /// Region of the instance. Enabled by default.
         cloud_region = "cloud.region" true,
+        /// Has no effect: serverless platforms are not detected. Enabled by default.
         faas_id = "faas.id" true,
+        /// Has no effect: serverless platforms are not detected. Enabled by default.
         faas_instance = "faas.instance" true,
+        /// Has no effect: serverless platforms are not detected. Enabled by default.
         faas_name = "faas.name" true,
+        /// Has no effect: serverless platforms are not detected. Enabled by default.
         faas_version = "faas.version" true,
+        /// Has no effect: Cloud Run jobs are not detected. Enabled by default.
         gcp_cloud_run_job_execution = "gcp.cloud_run.job.execution" true,
+        /// Has no effect: Cloud Run jobs are not detected. Enabled by default.
         gcp_cloud_run_job_task_index = "gcp.cloud_run.job.task_index" true,
+        /// Name of the managed instance group. Enabled by default.
         gcp_gce_instance_group_manager_name = "gcp.gce.instance.group_manager.name" true,
+        /// Region of a regional managed instance group. Enabled by default.
         gcp_gce_instance_group_manager_region = "gcp.gce.instance.group_manager.region" true,
+        /// Zone of a zonal managed instance group. Enabled by default.
         gcp_gce_instance_group_manager_zone = "gcp.gce.instance.group_manager.zone" true,
+        /// Hostname of the instance. Disabled by default.
         gcp_gce_instance_hostname = "gcp.gce.instance.hostname" false,
+        /// Instance name. Disabled by default.
         gcp_gce_instance_name = "gcp.gce.instance.name" false,
+        /// Instance ID. Enabled by default.
         host_id = "host.id" true,
+        /// Instance name. Enabled by default.
         host_name = "host.name" true,
+        /// Machine type, such as `e2-medium`. Enabled by default.
         host_type = "host.type" true,
+        /// Name of the GKE cluster. Enabled by default.
         k8s_cluster_name = "k8s.cluster.name" true,
     }
     /// The attributes of the `azure` detector.
     AzureAttributes {
+        /// Resource group of the VM. Enabled by default.
         azure_resourcegroup_name = "azure.resourcegroup.name" true,
+        /// VM name. Enabled by default.
         azure_vm_name = "azure.vm.name" true,
+        /// Name of the scale set that contains the VM. Enabled by default.
         azure_vm_scaleset_name = "azure.vm.scaleset.name" true,
+        /// VM size, such as `Standard_D2s_v5`. Enabled by default.
         azure_vm_size = "azure.vm.size" true,
+        /// Subscription ID. Enabled by default.
         cloud_account_id = "cloud.account.id" true,
+        /// Availability zone of the VM. Disabled by default.
         cloud_availability_zone = "cloud.availability_zone" false,
+        /// Cloud platform, always `azure.vm`. Enabled by default.
         cloud_platform = "cloud.platform" true,
+        /// Cloud provider, always `azure`. Enabled by default.
         cloud_provider = "cloud.provider" true,
+        /// Location of the VM. Enabled by default.
         cloud_region = "cloud.region" true,
+        /// VM ID. Enabled by default.
         host_id = "host.id" true,
+        /// Computer name of the VM, or the VM name if it has none. Enabled by default.
         host_name = "host.name" true,
     }
 }
