@@ -1,9 +1,9 @@
-# A static binary in an image without shell or libraries, run by a user without rights.
+# Builds a static binary into an image with no shell or libraries, which runs as an unprivileged user.
 FROM rust:1.95-alpine AS build
 RUN apk add --no-cache musl-dev gcc make
 WORKDIR /src
 COPY . .
-# The folder .git stays outside: docker build --build-arg COMMIT=$(git rev-parse HEAD) --build-arg DATE=$(git log -1 --format=%cs) .
+# The build context excludes .git, so pass: docker build --build-arg COMMIT=$(git rev-parse HEAD) --build-arg DATE=$(git log -1 --format=%cs) .
 ARG COMMIT="" DATE=""
 ENV COLLECTOR_BUILD_COMMIT=$COMMIT COLLECTOR_BUILD_DATE=$DATE
 RUN cargo build --profile dist --locked --package collector \
@@ -11,7 +11,7 @@ RUN cargo build --profile dist --locked --package collector \
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/collector /usr/bin/collector
-# Alloy's image uses this number too, so volumes keep their owner when the image is swapped.
+# Alloy's image uses the same user ID, so volume ownership stays valid when switching images.
 COPY --from=build --chown=473:473 /out/var/lib/collector /var/lib/collector
 USER 473:473
 VOLUME /var/lib/collector

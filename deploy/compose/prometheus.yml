@@ -1,2 +1,2 @@
-# Prometheus only receives here: the collectors do the scraping.
+# Prometheus only receives remote writes. The collectors scrape the targets.
 global: {}

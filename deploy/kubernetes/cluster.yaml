@@ -48,9 +48,9 @@ metadata:
     app.kubernetes.io/managed-by: "Helm"
 data:
   config.alloy: |2
-    // Scrapes the pods that ask for it by annotations, and writes to the URL in the variable REMOTE_WRITE_URL:
+    // Scrapes pods that have these annotations, and writes to the URL in the REMOTE_WRITE_URL environment variable:
     //   prometheus.io/scrape: "true"
-    //   prometheus.io/port: "8080"       without it, every port that a container declares, or port 80
+    //   prometheus.io/port: "8080"       default: every declared container port, or port 80
     //   prometheus.io/path: "/metrics"
     //   prometheus.io/scheme: "http"
 
@@ -79,7 +79,7 @@ data:
     		action        = "drop"
     	}
 
-    	// A pod comes once for each of its ports. With the annotation they all get the same address, and count as one target.
+    	// Discovery returns one target per port. With the annotation, they all get the same address and are deduplicated.
     	rule {
     		source_labels = ["__meta_kubernetes_pod_ip", "__meta_kubernetes_pod_annotation_prometheus_io_port"]
     		regex         = "([0-9.]+);([0-9]+)"
@@ -127,7 +127,7 @@ data:
     	}
     }
 
-    // The collector's own metrics; each pod scrapes itself, so there is no clustering here.
+    // The collector's own metrics. Each pod scrapes itself, so clustering is disabled here.
     prometheus.exporter.self "default" { }
 
     prometheus.scrape "self" {
@@ -316,7 +316,7 @@ spec:
 
 ---
 # Source: collector/templates/services.yaml
-# Gives pods their names, and lets them find each other before they are ready.
+# Provides DNS names for the pods, so that they can discover each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -335,7 +335,7 @@ spec:
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
   ports:
-    # Not http-metrics: a ServiceMonitor would take each pod twice.
+    # Not named http-metrics, because a ServiceMonitor would then scrape each pod twice.
     - name: "http"
       port: 12345
       targetPort: 12345
@@ -401,7 +401,7 @@ metadata:
 spec:
   minReadySeconds: 0
   revisionHistoryLimit: 10
-  # The headless Service, so that each pod has a name.
+  # The headless Service, which gives each pod a DNS name.
   serviceName: collector-cluster
   podManagementPolicy: Parallel
   selector:
@@ -440,8 +440,8 @@ spec:
             - --cluster.join-addresses=collector-cluster
             - --cluster.key-file=/etc/collector/cluster/key
           env:
-            # The label `instance` of the collector's own metrics. Configurations for a DaemonSet find their node by it, as with Alloy's chart;
-            # of other controllers two pods may run on one node.
+            # Sets the `instance` label of the collector's own metrics. In a DaemonSet it is the node name, which configurations rely on,
+            # as with Alloy's chart. Other controllers can run two pods on one node.
             - name: HOSTNAME
               valueFrom:
                 fieldRef:
@@ -454,7 +454,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            # Pods have this label since Kubernetes 1.35; before, the zone is unknown.
+            # Pods have this label from Kubernetes 1.35. On older versions, the zone is unknown.
             - name: COLLECTOR_CLUSTER_ZONE
               valueFrom:
                 fieldRef:
@@ -491,7 +491,7 @@ spec:
               - ALL
             readOnlyRootFilesystem: true
           volumeMounts:
-            # A whole folder, as Kubernetes does not renew single files.
+            # Mounts the whole directory, because Kubernetes does not update single-file mounts.
             - name: config
               mountPath: /etc/alloy
             - name: cluster-key

@@ -1,4 +1,4 @@
-# What cluster.yaml is made from. After a change of this file or the chart:
+# The values that cluster.yaml is generated from. After changing this file or the chart, run:
 #
 #   helm template collector deploy/helm/collector --namespace monitoring \
 #     --values deploy/kubernetes/values.yaml > deploy/kubernetes/cluster.yaml

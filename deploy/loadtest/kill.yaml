@@ -1,5 +1,5 @@
-# A node dies without a word, and later one that has its place. Its targets miss the slots until the others have noticed, and no slot has two
-# samples. `detection` is in how much time they must.
+# Kills a node, adds a replacement, then kills another node. A killed node's targets miss slots until its peers detect the
+# failure, and no slot is scraped twice. `detection` is the time limit for detecting it.
 #
 #   collector loadtest --scenario deploy/loadtest/kill.yaml --interval 1s
 cluster:

@@ -1,4 +1,4 @@
-# Every node is restarted, one after the other, each when the one before is ready again: what a rolling update does.
+# Simulates a rolling update. Each node restarts once the previous one is ready again.
 #
 #   collector loadtest --scenario deploy/loadtest/rolling-restart.yaml
 cluster:

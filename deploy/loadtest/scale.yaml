@@ -1,5 +1,5 @@
-# From three nodes to nine and back to three, as an autoscaler would do it: six at once, then six one after the other.
-# A planned change costs nothing: no gap, no duplicate, nothing refused.
+# Simulates an autoscaler going from three nodes to nine and back. Six nodes join at once, then leave one at a time.
+# Planned changes cause no gaps, duplicates or rejected samples.
 #
 #   collector loadtest --scenario deploy/loadtest/scale.yaml --targets 200 --interval 5s
 cluster:

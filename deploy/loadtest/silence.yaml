@@ -1,5 +1,6 @@
-# Nodes that fall silent: one stands still for less than the others' patience, then one for longer, then one is cut off from the others while
-# it still reaches targets and receiver. The last can't be had for nothing: both sides scrape (docs/clustering/operation.md).
+# Unresponsive nodes. One node is paused for less than the failure detection timeout, then one for longer. Finally, one is
+# partitioned from its peers but can still reach the targets and the receiver. Duplicates are unavoidable in that case,
+# because both sides scrape (docs/clustering/operation.md).
 #
 #   collector loadtest --scenario deploy/loadtest/silence.yaml
 cluster:

@@ -1,4 +1,4 @@
-# Targets come and go, their series change, and the configuration gets another block, node by node: the others notice nothing.
+# Adds and removes targets, churns their series, and adds a configuration block one node at a time. Other targets are unaffected.
 #
 #   collector loadtest --scenario deploy/loadtest/targets.yaml
 cluster:

@@ -1,6 +1,6 @@
-# Alerts for a cluster of collectors. Plain Prometheus rules; see README.md. What to do about each: docs/operate/alerts.md.
+# Prometheus alerting rules for a collector cluster; see README.md. Runbooks: docs/operate/alerts.md.
 #
-# Names that Alloy's mixin has are kept, with what they mean. Where a cluster or namespace label is missing it counts as empty.
+# Alerts that also exist in Alloy's mixin keep their names and meaning. A missing cluster or namespace label is treated as empty.
 groups:
   - name: collector_cluster
     rules:
@@ -10,8 +10,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Nodes of a cluster see different numbers of nodes.
-          description: 'The nodes of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") have disagreed for 10 minutes on how many they are. Some can not reach each other.'
+          summary: Cluster nodes disagree on the cluster size.
+          description: 'The nodes of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") have reported different cluster sizes for 10 minutes. Some nodes cannot reach each other.'
           runbook_url: docs/operate/alerts.md#clusternotconverging
 
       - alert: ClusterNodeCountMismatch
@@ -23,8 +23,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node sees another number of nodes than there are metrics of.
-          description: '{{ $labels.instance }} of {{ $labels.job }} sees {{ $value }} nodes, which is not the number of nodes whose metrics arrive: the cluster is split, or a node is not scraped.'
+          summary: The cluster size that a node reports differs from the number of nodes with metrics.
+          description: '{{ $labels.instance }} of {{ $labels.job }} sees {{ $value }} nodes, which differs from the number of nodes that report metrics. The cluster is partitioned, or a node is not being scraped.'
           runbook_url: docs/operate/alerts.md#clusternodecountmismatch
 
       - alert: ClusterNodeUnhealthy
@@ -33,8 +33,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node lacks streams to other nodes, or stands still again and again.
-          description: '{{ $labels.instance }} of {{ $labels.job }} has had a health score above 0 for 10 minutes; it is {{ $value }} now.'
+          summary: A node is missing streams to its peers or stalls repeatedly.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has had a health score above 0 for 10 minutes. The current score is {{ $value }}.'
           runbook_url: docs/operate/alerts.md#clusternodeunhealthy
 
       - alert: ClusterNodeNameConflict
@@ -46,7 +46,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Two processes want one node name.
+          summary: Two processes use the same node name.
           description: 'In {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") a process has been trying for 10 minutes to join under the name of a live node.'
           runbook_url: docs/operate/alerts.md#clusternodenameconflict
 
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: A node has been leaving for 10 minutes.
-          description: '{{ $labels.instance }} of {{ $labels.job }} has seen nodes in the state terminating for 10 minutes. A leave takes 25 seconds at most.'
+          description: '{{ $labels.instance }} of {{ $labels.job }} has seen nodes in the terminating state for 10 minutes. Leaving normally takes at most 25 seconds.'
           runbook_url: docs/operate/alerts.md#clusternodestuckterminating
 
       - alert: ClusterConfigurationDrift
@@ -71,8 +71,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Nodes of a cluster run different configurations.
-          description: '{{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") has run {{ $value }} different configurations for 15 minutes. Targets that only some nodes know move or stay unscraped.'
+          summary: Cluster nodes are running different configurations.
+          description: '{{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") has been running {{ $value }} different configurations for 15 minutes. Targets known to only some nodes may move or not be scraped.'
           runbook_url: docs/operate/alerts.md#clusterconfigurationdrift
 
       - alert: CollectorNotReady
@@ -81,8 +81,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A node of a cluster does no work.
-          description: '{{ $labels.instance }} of {{ $labels.job }} has not become a working node of its cluster for 5 minutes.'
+          summary: A cluster node is not ready.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has not been an active member of its cluster for 5 minutes.'
           runbook_url: docs/operate/alerts.md#collectornotready
 
       - alert: CollectorMemberLost
@@ -90,8 +90,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node was lost without a goodbye.
-          description: 'A node of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") crashed, was killed or was cut off within the last 10 minutes. Its targets missed some slots.'
+          summary: A node was lost without a graceful shutdown.
+          description: 'A node of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") crashed, was killed or became unreachable in the last 10 minutes. Its targets missed some scrapes.'
           runbook_url: docs/operate/alerts.md#collectormemberlost
 
       - alert: CollectorPeersRefused
@@ -103,8 +103,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node refuses processes that want in.
-          description: '{{ $labels.instance }} of {{ $labels.job }} refuses peers because of their {{ $labels.reason }}.'
+          summary: A node is rejecting peers.
+          description: '{{ $labels.instance }} of {{ $labels.job }} is rejecting peers (reason: {{ $labels.reason }}).'
           runbook_url: docs/operate/alerts.md#collectorpeersrefused
 
       - alert: CollectorCertificateExpires
@@ -117,8 +117,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The certificate that a node shows to the others expires soon.
-          description: 'The certificate of {{ $labels.instance }} of {{ $labels.job }} expires in {{ $value | humanizeDuration }}. The other nodes refuse it then.'
+          summary: The cluster certificate of a node expires soon.
+          description: 'The certificate of {{ $labels.instance }} of {{ $labels.job }} expires in {{ $value | humanizeDuration }}. After that, its peers will reject it.'
           runbook_url: docs/operate/alerts.md#collectorcertificateexpires
 
       - alert: CollectorFenced
@@ -126,8 +126,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node stood still and stopped scraping until it had asked the others.
-          description: '{{ $labels.instance }} of {{ $labels.job }} was late within the last 10 minutes: it gets too little CPU, or its machine was paused. Slots of its targets were missed.'
+          summary: A node stalled and suspended scraping until it had checked with its peers.
+          description: '{{ $labels.instance }} of {{ $labels.job }} stalled in the last 10 minutes because it was starved of CPU or its host was paused. Its targets missed some scrapes.'
           runbook_url: docs/operate/alerts.md#collectorfenced
 
       - alert: CollectorDuplicatesStopped
@@ -136,7 +136,7 @@ groups:
           severity: warning
         annotations:
           summary: Two nodes scraped the same targets.
-          description: '{{ $labels.instance }} of {{ $labels.job }} stopped {{ $value | humanize }} targets within the last 10 minutes because another node scraped them too, as after a network split.'
+          description: '{{ $labels.instance }} of {{ $labels.job }} stopped scraping {{ $value | humanize }} targets in the last 10 minutes because another node was also scraping them, for example after a network partition.'
           runbook_url: docs/operate/alerts.md#collectorduplicatesstopped
 
       - alert: CollectorHandoverGaps
@@ -144,8 +144,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Handovers of targets missed slots.
-          description: 'When targets of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") moved within the last 15 minutes, {{ $value | humanize }} slots were scraped by neither node.'
+          summary: Scrapes were missed during target handovers.
+          description: 'Target handovers in {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") left {{ $value | humanize }} slots unscraped in the last 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorhandovergaps
 
       - alert: CollectorTargetSetsDiffer
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: Nodes have discovered different targets.
-          description: '{{ $labels.instance }} of {{ $labels.job }} has had other targets than its peers for 10 minutes, with the same configuration or not.'
+          description: 'The target set of {{ $labels.instance }} of {{ $labels.job }} has differed from that of its peers for 10 minutes. Their configurations may or may not differ.'
           runbook_url: docs/operate/alerts.md#collectortargetsetsdiffer
 
       - alert: CollectorImbalanced
@@ -164,7 +164,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: One node does much more than the others.
+          summary: Load is unevenly distributed across the cluster.
           description: 'The busiest node of {{ $labels.job }} (cluster name "{{ $labels.cluster_name }}") has had {{ $value | humanize }} times the mean load for 30 minutes.'
           runbook_url: docs/operate/alerts.md#collectorimbalanced
 
@@ -175,7 +175,7 @@ groups:
           severity: warning
         annotations:
           summary: The clocks of two nodes differ by more than a second.
-          description: 'For {{ $labels.instance }} of {{ $labels.job }} the clock of {{ $labels.peer }} has been {{ $value | humanizeDuration }} ahead (behind if negative) for 5 minutes.'
+          description: '{{ $labels.instance }} of {{ $labels.job }} has measured a clock offset of {{ $value | humanizeDuration }} to {{ $labels.peer }} for 5 minutes. A positive offset means that the peer is ahead.'
           runbook_url: docs/operate/alerts.md#collectorclockskew
 
       - alert: CollectorClockStepped
@@ -183,7 +183,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The wall clock of a node was set by more than a second.
+          summary: The wall clock of a node jumped by more than a second.
           description: 'The wall clock of {{ $labels.instance }} of {{ $labels.job }} stepped {{ $labels.direction }} within the last 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorclockstepped
 
@@ -195,7 +195,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Components do not work.
+          summary: Some components are unhealthy.
           description: '{{ $value }} components of {{ $labels.instance }} ({{ $labels.job }}) have been unhealthy for 15 minutes.'
           runbook_url: docs/operate/alerts.md#unhealthycomponents
 
@@ -215,8 +215,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node runs an older configuration than the file says.
-          description: '{{ $labels.instance }} of {{ $labels.job }} could not load its configuration and has run the last good one for 5 minutes.'
+          summary: A node failed to load its latest configuration.
+          description: '{{ $labels.instance }} of {{ $labels.job }} failed to load its configuration and has been running the last valid one for 5 minutes.'
           runbook_url: docs/operate/alerts.md#collectorconfigurationrefused
 
       - alert: CollectorConnectionsCrowdedOut
@@ -225,8 +225,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: There are too many connections to a node.
-          description: '{{ $labels.instance }} of {{ $labels.job }} has closed connections for 5 minutes because more than 4,096 were open.'
+          summary: A node has reached its connection limit.
+          description: '{{ $labels.instance }} of {{ $labels.job }} has been closing connections for 5 minutes because more than 4,096 were open.'
           runbook_url: docs/operate/alerts.md#collectorconnectionscrowdedout
 
   - name: collector_scrape
@@ -238,7 +238,7 @@ groups:
           severity: warning
         annotations:
           summary: Scrapes take longer than their interval.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) has skipped scrapes for 15 minutes because the ones before had not ended.'
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) has been skipping scrapes for 15 minutes because the previous scrapes were still running.'
           runbook_url: docs/operate/alerts.md#collectorscrapesskipped
 
       - alert: CollectorScrapeLimitsExceeded
@@ -255,7 +255,7 @@ groups:
           severity: warning
         annotations:
           summary: Targets exceed the limits of their scrape job.
-          description: 'Targets of {{ $labels.component_id }} in {{ $labels.job }} have exceeded a limit for 15 minutes: nothing of those scrapes is kept.'
+          description: 'Targets of {{ $labels.component_id }} in {{ $labels.job }} have exceeded a limit for 15 minutes. All samples from those scrapes are discarded.'
           runbook_url: docs/operate/alerts.md#collectorscrapelimitsexceeded
 
       - alert: CollectorScrapedSamplesRefused
@@ -264,8 +264,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Scraped samples are lost because the way out is full.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) loses {{ $value | humanize }} samples per second: nobody in its forward_to takes them.'
+          summary: Scraped samples are being lost because the downstream queues are full.
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) is losing {{ $value | humanize }} samples per second because no component in its forward_to accepts them.'
           runbook_url: docs/operate/alerts.md#collectorscrapedsamplesrefused
 
   - name: collector_delivery
@@ -279,8 +279,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A receiver rejects samples for good.
-          description: '{{ $labels.remote_name }} has rejected {{ $value | humanize }} samples per second of {{ $labels.component_id }} on {{ $labels.instance }} for 15 minutes. They are lost.'
+          summary: A remote write endpoint is permanently rejecting samples.
+          description: '{{ $labels.remote_name }} has been rejecting {{ $value | humanize }} samples per second from {{ $labels.component_id }} on {{ $labels.instance }} for 15 minutes. These samples are lost.'
           runbook_url: docs/operate/alerts.md#collectorremotewritefailing
 
       - alert: CollectorRemoteWriteDropping
@@ -292,7 +292,7 @@ groups:
           severity: critical
         annotations:
           summary: Samples were dropped before they were sent.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} samples for {{ $labels.remote_name }} within 15 minutes: {{ $labels.reason }}.'
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} samples for {{ $labels.remote_name }} in the last 15 minutes (reason: {{ $labels.reason }}).'
           runbook_url: docs/operate/alerts.md#collectorremotewritedropping
 
       - alert: CollectorRemoteWriteBehind
@@ -304,7 +304,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A receiver gets its samples late.
+          summary: Remote write is falling behind.
           description: '{{ $labels.remote_name }} has been {{ $value | humanizeDuration }} behind {{ $labels.component_id }} on {{ $labels.instance }} for 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorremotewritebehind
 
@@ -314,8 +314,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The queue on disk is nearly full.
-          description: 'The queue of {{ $labels.component_id }} on {{ $labels.instance }} for {{ $labels.remote_name }} takes {{ $value | humanizePercentage }} of what it may. When it is full the oldest samples are dropped.'
+          summary: The remote write disk queue is nearly full.
+          description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} for {{ $labels.remote_name }} is at {{ $value | humanizePercentage }} of its capacity. When it is full, the oldest samples are dropped.'
           runbook_url: docs/operate/alerts.md#collectorremotewritediskfilling
 
       - alert: CollectorRemoteWriteDiskErrors
@@ -324,8 +324,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The queue can not be written to disk.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} could not write its queue for {{ $labels.remote_name }} to disk: what waits is lost if the process ends.'
+          summary: Writes to the remote write disk queue are failing.
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} failed to write its queue for {{ $labels.remote_name }} to disk. Queued samples will be lost if the process exits.'
           runbook_url: docs/operate/alerts.md#collectorremotewritediskerrors
 
       - alert: CollectorRemoteWriteHeldBack
@@ -333,8 +333,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Samples of targets that moved have been held back for 10 minutes.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} holds back {{ $value }} samples for {{ $labels.remote_name }} until those that the former owner has are acknowledged.'
+          summary: Samples from moved targets have been held back for 10 minutes.
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} is holding back {{ $value }} samples for {{ $labels.remote_name }} until the samples queued on the previous owner are acknowledged.'
           runbook_url: docs/operate/alerts.md#collectorremotewriteheldback
 
       - alert: CollectorLogsFailing
@@ -346,8 +346,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A receiver of log lines has failed for 15 minutes.
-          description: 'What {{ $labels.component_id }} on {{ $labels.instance }} sends has to be sent again and again. Lines wait on disk.'
+          summary: Log delivery has been failing for 15 minutes.
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} keeps retrying its requests. Log lines are queued on disk.'
           runbook_url: docs/operate/alerts.md#collectorlogsfailing
 
       - alert: CollectorLogsDropped
@@ -359,7 +359,7 @@ groups:
           severity: critical
         annotations:
           summary: Log lines were dropped.
-          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} lines within 15 minutes.'
+          description: '{{ $labels.component_id }} on {{ $labels.instance }} dropped {{ $value | humanize }} log lines in the last 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorlogsdropped
 
       - alert: CollectorLogsDiskFilling
@@ -368,6 +368,6 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The queue of log lines on disk is nearly full.
-          description: 'The queue of {{ $labels.component_id }} on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of what it may. When it is full, sources wait or the oldest lines are dropped.'
+          summary: The disk queue for logs is nearly full.
+          description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
           runbook_url: docs/operate/alerts.md#collectorlogsdiskfilling

@@ -1,5 +1,5 @@
-# Tests of alerts.yaml for promtool: each alert fires for what it is meant for, and for nothing beside it. Run by `cargo test --test scenarios mixin`,
-# or by hand: promtool test rules alerts_test.yaml
+# promtool tests for alerts.yaml. Each alert must fire on its intended condition and on no other. Run them with
+# `cargo test --test scenarios mixin` or `promtool test rules alerts_test.yaml`.
 rule_files:
   - alerts.yaml
 evaluation_interval: 1m
@@ -21,8 +21,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
             exp_annotations:
-              summary: 'Nodes of a cluster see different numbers of nodes.'
-              description: 'The nodes of cluster (cluster name "blue") have disagreed for 10 minutes on how many they are. Some can not reach each other.'
+              summary: 'Cluster nodes disagree on the cluster size.'
+              description: 'The nodes of cluster (cluster name "blue") have reported different cluster sizes for 10 minutes. Some nodes cannot reach each other.'
               runbook_url: 'docs/operate/alerts.md#clusternotconverging'
   - name: ClusterNodeCountMismatch
     interval: 1m
@@ -47,13 +47,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
-              summary: 'A node sees another number of nodes than there are metrics of.'
-              description: 'a of cluster sees 2 nodes, which is not the number of nodes whose metrics arrive: the cluster is split, or a node is not scraped.'
+              summary: 'The cluster size that a node reports differs from the number of nodes with metrics.'
+              description: 'a of cluster sees 2 nodes, which differs from the number of nodes that report metrics. The cluster is partitioned, or a node is not being scraped.'
               runbook_url: 'docs/operate/alerts.md#clusternodecountmismatch'
           - exp_labels: {job: cluster, cluster_name: blue, instance: b, severity: warning}
             exp_annotations:
-              summary: 'A node sees another number of nodes than there are metrics of.'
-              description: 'b of cluster sees 2 nodes, which is not the number of nodes whose metrics arrive: the cluster is split, or a node is not scraped.'
+              summary: 'The cluster size that a node reports differs from the number of nodes with metrics.'
+              description: 'b of cluster sees 2 nodes, which differs from the number of nodes that report metrics. The cluster is partitioned, or a node is not being scraped.'
               runbook_url: 'docs/operate/alerts.md#clusternodecountmismatch'
   - name: ClusterNodeUnhealthy
     interval: 1m
@@ -70,8 +70,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
-              summary: 'A node lacks streams to other nodes, or stands still again and again.'
-              description: 'a of cluster has had a health score above 0 for 10 minutes; it is 2 now.'
+              summary: 'A node is missing streams to its peers or stalls repeatedly.'
+              description: 'a of cluster has had a health score above 0 for 10 minutes. The current score is 2.'
               runbook_url: 'docs/operate/alerts.md#clusternodeunhealthy'
   - name: ClusterNodeNameConflict
     interval: 1m
@@ -88,7 +88,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
             exp_annotations:
-              summary: 'Two processes want one node name.'
+              summary: 'Two processes use the same node name.'
               description: 'In cluster (cluster name "blue") a process has been trying for 10 minutes to join under the name of a live node.'
               runbook_url: 'docs/operate/alerts.md#clusternodenameconflict'
   - name: ClusterNodeStuckTerminating
@@ -107,7 +107,7 @@ tests:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
               summary: 'A node has been leaving for 10 minutes.'
-              description: 'a of cluster has seen nodes in the state terminating for 10 minutes. A leave takes 25 seconds at most.'
+              description: 'a of cluster has seen nodes in the terminating state for 10 minutes. Leaving normally takes at most 25 seconds.'
               runbook_url: 'docs/operate/alerts.md#clusternodestuckterminating'
   - name: ClusterConfigurationDrift
     interval: 1m
@@ -130,8 +130,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
             exp_annotations:
-              summary: 'Nodes of a cluster run different configurations.'
-              description: 'cluster (cluster name "blue") has run 2 different configurations for 15 minutes. Targets that only some nodes know move or stay unscraped.'
+              summary: 'Cluster nodes are running different configurations.'
+              description: 'cluster (cluster name "blue") has been running 2 different configurations for 15 minutes. Targets known to only some nodes may move or not be scraped.'
               runbook_url: 'docs/operate/alerts.md#clusterconfigurationdrift'
   - name: CollectorNotReady
     interval: 1m
@@ -152,13 +152,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, instance: b, severity: critical}
             exp_annotations:
-              summary: 'A node of a cluster does no work.'
-              description: 'b of cluster has not become a working node of its cluster for 5 minutes.'
+              summary: 'A cluster node is not ready.'
+              description: 'b of cluster has not been an active member of its cluster for 5 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectornotready'
           - exp_labels: {job: cluster, cluster_name: blue, instance: c, state: viewer, severity: critical}
             exp_annotations:
-              summary: 'A node of a cluster does no work.'
-              description: 'c of cluster has not become a working node of its cluster for 5 minutes.'
+              summary: 'A cluster node is not ready.'
+              description: 'c of cluster has not been an active member of its cluster for 5 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectornotready'
   - name: CollectorMemberLost
     interval: 1m
@@ -173,8 +173,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
             exp_annotations:
-              summary: 'A node was lost without a goodbye.'
-              description: 'A node of cluster (cluster name "blue") crashed, was killed or was cut off within the last 10 minutes. Its targets missed some slots.'
+              summary: 'A node was lost without a graceful shutdown.'
+              description: 'A node of cluster (cluster name "blue") crashed, was killed or became unreachable in the last 10 minutes. Its targets missed some scrapes.'
               runbook_url: 'docs/operate/alerts.md#collectormemberlost'
   - name: CollectorPeersRefused
     interval: 1m
@@ -191,13 +191,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, reason: key, severity: warning}
             exp_annotations:
-              summary: 'A node refuses processes that want in.'
-              description: 'a of cluster refuses peers because of their key.'
+              summary: 'A node is rejecting peers.'
+              description: 'a of cluster is rejecting peers (reason: key).'
               runbook_url: 'docs/operate/alerts.md#collectorpeersrefused'
   - name: CollectorCertificateExpires
     interval: 1m
     input_series:
-      # Ten days of ninety are left, ninety of ninety, and half of a single day.
+      # Remaining validity: 10 of 90 days, 90 of 90 days, and half of one day.
       - series: 'collector_cluster_certificate_not_after_timestamp_seconds{job="cluster",instance="a"}'
         values: '864000x60'
       - series: 'collector_cluster_certificate_not_before_timestamp_seconds{job="cluster",instance="a"}'
@@ -218,8 +218,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, severity: warning}
             exp_annotations:
-              summary: 'The certificate that a node shows to the others expires soon.'
-              description: 'The certificate of a of cluster expires in 9d 23h 45m 0s. The other nodes refuse it then.'
+              summary: 'The cluster certificate of a node expires soon.'
+              description: 'The certificate of a of cluster expires in 9d 23h 45m 0s. After that, its peers will reject it.'
               runbook_url: 'docs/operate/alerts.md#collectorcertificateexpires'
   - name: CollectorFenced
     interval: 1m
@@ -232,8 +232,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
-              summary: 'A node stood still and stopped scraping until it had asked the others.'
-              description: 'a of cluster was late within the last 10 minutes: it gets too little CPU, or its machine was paused. Slots of its targets were missed.'
+              summary: 'A node stalled and suspended scraping until it had checked with its peers.'
+              description: 'a of cluster stalled in the last 10 minutes because it was starved of CPU or its host was paused. Its targets missed some scrapes.'
               runbook_url: 'docs/operate/alerts.md#collectorfenced'
   - name: CollectorDuplicatesStopped
     interval: 1m
@@ -247,7 +247,7 @@ tests:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
               summary: 'Two nodes scraped the same targets.'
-              description: 'a of cluster stopped 10 targets within the last 10 minutes because another node scraped them too, as after a network split.'
+              description: 'a of cluster stopped scraping 10 targets in the last 10 minutes because another node was also scraping them, for example after a network partition.'
               runbook_url: 'docs/operate/alerts.md#collectorduplicatesstopped'
   - name: CollectorHandoverGaps
     interval: 1m
@@ -262,8 +262,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: warning}
             exp_annotations:
-              summary: 'Handovers of targets missed slots.'
-              description: 'When targets of cluster (cluster name "blue") moved within the last 15 minutes, 15 slots were scraped by neither node.'
+              summary: 'Scrapes were missed during target handovers.'
+              description: 'Target handovers in cluster (cluster name "blue") left 15 slots unscraped in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorhandovergaps'
   - name: CollectorTargetSetsDiffer
     interval: 1m
@@ -281,7 +281,7 @@ tests:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
             exp_annotations:
               summary: 'Nodes have discovered different targets.'
-              description: 'a of cluster has had other targets than its peers for 10 minutes, with the same configuration or not.'
+              description: 'The target set of a of cluster has differed from that of its peers for 10 minutes. Their configurations may or may not differ.'
               runbook_url: 'docs/operate/alerts.md#collectortargetsetsdiffer'
   - name: CollectorImbalanced
     interval: 1m
@@ -298,7 +298,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, cluster_name: blue, severity: info}
             exp_annotations:
-              summary: 'One node does much more than the others.'
+              summary: 'Load is unevenly distributed across the cluster.'
               description: 'The busiest node of cluster (cluster name "blue") has had 1.5 times the mean load for 30 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorimbalanced'
   - name: CollectorClockSkew
@@ -317,7 +317,7 @@ tests:
           - exp_labels: {job: cluster, cluster_name: blue, instance: a, peer: b, severity: warning}
             exp_annotations:
               summary: 'The clocks of two nodes differ by more than a second.'
-              description: 'For a of cluster the clock of b has been 2.5s ahead (behind if negative) for 5 minutes.'
+              description: 'a of cluster has measured a clock offset of 2.5s to b for 5 minutes. A positive offset means that the peer is ahead.'
               runbook_url: 'docs/operate/alerts.md#collectorclockskew'
   - name: CollectorClockStepped
     interval: 1m
@@ -334,7 +334,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, direction: backward, severity: warning}
             exp_annotations:
-              summary: 'The wall clock of a node was set by more than a second.'
+              summary: 'The wall clock of a node jumped by more than a second.'
               description: 'The wall clock of a of cluster stepped backward within the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorclockstepped'
   - name: UnhealthyComponents
@@ -354,7 +354,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, severity: warning}
             exp_annotations:
-              summary: 'Components do not work.'
+              summary: 'Some components are unhealthy.'
               description: '2 components of a (cluster) have been unhealthy for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#unhealthycomponents'
   - name: SlowComponentEvaluations
@@ -388,8 +388,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, severity: warning}
             exp_annotations:
-              summary: 'A node runs an older configuration than the file says.'
-              description: 'a of cluster could not load its configuration and has run the last good one for 5 minutes.'
+              summary: 'A node failed to load its latest configuration.'
+              description: 'a of cluster failed to load its configuration and has been running the last valid one for 5 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorconfigurationrefused'
   - name: CollectorConnectionsCrowdedOut
     interval: 1m
@@ -406,8 +406,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, severity: warning}
             exp_annotations:
-              summary: 'There are too many connections to a node.'
-              description: 'a of cluster has closed connections for 5 minutes because more than 4,096 were open.'
+              summary: 'A node has reached its connection limit.'
+              description: 'a of cluster has been closing connections for 5 minutes because more than 4,096 were open.'
               runbook_url: 'docs/operate/alerts.md#collectorconnectionscrowdedout'
   - name: CollectorScrapesSkipped
     interval: 1m
@@ -423,7 +423,7 @@ tests:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.scrape.x, severity: warning}
             exp_annotations:
               summary: 'Scrapes take longer than their interval.'
-              description: 'prometheus.scrape.x on a (cluster) has skipped scrapes for 15 minutes because the ones before had not ended.'
+              description: 'prometheus.scrape.x on a (cluster) has been skipping scrapes for 15 minutes because the previous scrapes were still running.'
               runbook_url: 'docs/operate/alerts.md#collectorscrapesskipped'
   - name: CollectorScrapeLimitsExceeded
     interval: 1m
@@ -447,7 +447,7 @@ tests:
           - exp_labels: {job: cluster, component_id: prometheus.scrape.x, severity: warning}
             exp_annotations:
               summary: 'Targets exceed the limits of their scrape job.'
-              description: 'Targets of prometheus.scrape.x in cluster have exceeded a limit for 15 minutes: nothing of those scrapes is kept.'
+              description: 'Targets of prometheus.scrape.x in cluster have exceeded a limit for 15 minutes. All samples from those scrapes are discarded.'
               runbook_url: 'docs/operate/alerts.md#collectorscrapelimitsexceeded'
   - name: CollectorScrapedSamplesRefused
     interval: 1m
@@ -462,8 +462,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.scrape.x, severity: critical}
             exp_annotations:
-              summary: 'Scraped samples are lost because the way out is full.'
-              description: 'prometheus.scrape.x on a (cluster) loses 2 samples per second: nobody in its forward_to takes them.'
+              summary: 'Scraped samples are being lost because the downstream queues are full.'
+              description: 'prometheus.scrape.x on a (cluster) is losing 2 samples per second because no component in its forward_to accepts them.'
               runbook_url: 'docs/operate/alerts.md#collectorscrapedsamplesrefused'
   - name: CollectorRemoteWriteFailing
     interval: 1m
@@ -478,8 +478,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, severity: critical}
             exp_annotations:
-              summary: 'A receiver rejects samples for good.'
-              description: 'mimir has rejected 1 samples per second of prometheus.remote_write.out on a for 15 minutes. They are lost.'
+              summary: 'A remote write endpoint is permanently rejecting samples.'
+              description: 'mimir has been rejecting 1 samples per second from prometheus.remote_write.out on a for 15 minutes. These samples are lost.'
               runbook_url: 'docs/operate/alerts.md#collectorremotewritefailing'
   - name: CollectorRemoteWriteDropping
     interval: 1m
@@ -495,7 +495,7 @@ tests:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, reason: disk_full, severity: critical}
             exp_annotations:
               summary: 'Samples were dropped before they were sent.'
-              description: 'prometheus.remote_write.out on a dropped 900 samples for mimir within 15 minutes: disk_full.'
+              description: 'prometheus.remote_write.out on a dropped 900 samples for mimir in the last 15 minutes (reason: disk_full).'
               runbook_url: 'docs/operate/alerts.md#collectorremotewritedropping'
   - name: CollectorRemoteWriteBehind
     interval: 1m
@@ -512,7 +512,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: warning}
             exp_annotations:
-              summary: 'A receiver gets its samples late.'
+              summary: 'Remote write is falling behind.'
               description: 'mimir has been 10m 0s behind prometheus.remote_write.out on a for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorremotewritebehind'
   - name: CollectorRemoteWriteDiskFilling
@@ -530,8 +530,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: critical}
             exp_annotations:
-              summary: 'The queue on disk is nearly full.'
-              description: 'The queue of prometheus.remote_write.out on a for mimir takes 90% of what it may. When it is full the oldest samples are dropped.'
+              summary: 'The remote write disk queue is nearly full.'
+              description: 'The disk queue of prometheus.remote_write.out on a for mimir is at 90% of its capacity. When it is full, the oldest samples are dropped.'
               runbook_url: 'docs/operate/alerts.md#collectorremotewritediskfilling'
   - name: CollectorRemoteWriteDiskErrors
     interval: 1m
@@ -546,8 +546,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: critical}
             exp_annotations:
-              summary: 'The queue can not be written to disk.'
-              description: 'prometheus.remote_write.out on a could not write its queue for mimir to disk: what waits is lost if the process ends.'
+              summary: 'Writes to the remote write disk queue are failing.'
+              description: 'prometheus.remote_write.out on a failed to write its queue for mimir to disk. Queued samples will be lost if the process exits.'
               runbook_url: 'docs/operate/alerts.md#collectorremotewritediskerrors'
   - name: CollectorRemoteWriteHeldBack
     interval: 1m
@@ -560,8 +560,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: prometheus.remote_write.out, remote_name: mimir, url: http://m, severity: warning}
             exp_annotations:
-              summary: 'Samples of targets that moved have been held back for 10 minutes.'
-              description: 'prometheus.remote_write.out on a holds back 5 samples for mimir until those that the former owner has are acknowledged.'
+              summary: 'Samples from moved targets have been held back for 10 minutes.'
+              description: 'prometheus.remote_write.out on a is holding back 5 samples for mimir until the samples queued on the previous owner are acknowledged.'
               runbook_url: 'docs/operate/alerts.md#collectorremotewriteheldback'
   - name: CollectorLogsFailing
     interval: 1m
@@ -574,8 +574,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: warning}
             exp_annotations:
-              summary: 'A receiver of log lines has failed for 15 minutes.'
-              description: 'What loki.write.out on a sends has to be sent again and again. Lines wait on disk.'
+              summary: 'Log delivery has been failing for 15 minutes.'
+              description: 'loki.write.out on a keeps retrying its requests. Log lines are queued on disk.'
               runbook_url: 'docs/operate/alerts.md#collectorlogsfailing'
   - name: CollectorLogsDropped
     interval: 1m
@@ -589,7 +589,7 @@ tests:
           - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: critical}
             exp_annotations:
               summary: 'Log lines were dropped.'
-              description: 'loki.write.out on a dropped 15 lines within 15 minutes.'
+              description: 'loki.write.out on a dropped 15 log lines in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorlogsdropped'
   - name: CollectorLogsDiskFilling
     interval: 1m
@@ -604,6 +604,6 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, instance: a, component_id: loki.write.out, severity: critical}
             exp_annotations:
-              summary: 'The queue of log lines on disk is nearly full.'
-              description: 'The queue of loki.write.out on a takes 90% of what it may. When it is full, sources wait or the oldest lines are dropped.'
+              summary: 'The disk queue for logs is nearly full.'
+              description: 'The disk queue of loki.write.out on a is at 90% of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
               runbook_url: 'docs/operate/alerts.md#collectorlogsdiskfilling'

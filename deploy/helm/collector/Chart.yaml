@@ -1,11 +1,11 @@
 apiVersion: v2
 name: collector
-description: A telemetry collector that runs Grafana Alloy's configuration, alone or as a cluster that shares its scraping
+description: A telemetry collector that runs Grafana Alloy configurations, standalone or as a cluster that distributes scrape targets
 type: application
 version: 0.1.0
-# The version of the program, and so the default tag of its image.
+# The collector version, which is also the default image tag.
 appVersion: "0.1.0"
-# The oldest release with everything that the templates use without asking.
+# The oldest release that has every API the templates use unconditionally.
 kubeVersion: ">=1.26.0-0"
 
 dependencies:

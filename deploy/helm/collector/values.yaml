@@ -1,8 +1,8 @@
-# Values files of Alloy's chart work as they are: keys and defaults are the same, unless a comment says otherwise.
-# docs/get-started/kubernetes.md lists what is different.
+# Values files for Alloy's chart work unchanged. Keys and defaults are the same unless a comment notes otherwise,
+# and "New" marks keys that Alloy's chart does not have. docs/get-started/kubernetes.md lists the differences.
 
-# cluster: a StatefulSet that shares its scraping and sizes itself. Keys whose default it changes are null or {} here, with
-# both defaults in a comment: without the preset; with it. What you set counts in any case.
+# Set to `cluster` for an autoscaled StatefulSet that distributes scrape targets across its pods. Keys whose default depends on
+# the preset are null or {} here, with a comment of the form "default; preset default". Explicit values always take precedence.
 preset: ""
 
 nameOverride: null
@@ -11,23 +11,23 @@ fullnameOverride: null
 
 global:
   image:
-    # These win over those in `image`.
+    # These override the values in `image`.
     registry: ""
     pullSecrets: []
     pullPolicy: ""
-  podSecurityContext: {} # none; user and group 473, never root, seccomp's RuntimeDefault
+  podSecurityContext: {} # none; user and group 473, non-root, RuntimeDefault seccomp profile
 
 crds:
-  # PodLogs, for loki.source.podlogs.
+  # Install the PodLogs CRD, which loki.source.podlogs uses.
   create: true
 
-# `agent` is the old name of this key, and works too.
+# `agent`, the former name of this key, is also accepted.
 alloy:
   configMap:
     create: true
-    # The configuration; templates in it are filled in. Without it: nothing is collected. Preset: config/cluster.alloy.
+    # The configuration, rendered as a template. If empty, nothing is collected, or the preset uses config/cluster.alloy.
     content: ""
-    # The ConfigMap and its entry [default: the release's name, config.alloy]
+    # Name and key of the ConfigMap. They default to the release name and config.alloy.
     name: null
     key: null
 
@@ -35,9 +35,9 @@ alloy:
     enabled: null # false; true
     name: ""
     portName: http
-    # New: the Secret with the key that all pods share. Without a name the chart makes one, with a random key that stays.
-    # What renders without asking the cluster, as Argo CD does, would get another key each time: name one there.
-    # None is needed if extraArgs have --cluster.key-file, --cluster.enable-tls or --cluster.insecure.
+    # New: the Secret that holds the shared cluster key. If no name is set, the chart generates a random key and keeps it on upgrades.
+    # Set a name if the chart is rendered without cluster access, as in Argo CD, because every render would generate a new key.
+    # No Secret is needed if extraArgs contains --cluster.key-file, --cluster.enable-tls or --cluster.insecure.
     keySecret:
       name: ""
       key: key
@@ -50,14 +50,14 @@ alloy:
   listenPort: 12345
   listenScheme: HTTP
   uiPathPrefix: /
-  # Without effect: nothing is reported.
+  # Has no effect. The collector sends no usage reports.
   enableReporting: true
 
-  # Of the readiness probe
+  # Readiness probe timing.
   initialDelaySeconds: null # 10; 1
   periodSeconds: null # 10; 5. New
   timeoutSeconds: 1
-  livenessProbe: {} # none; the port accepts connections
+  livenessProbe: {} # none; TCP check of the listen port
 
   extraEnv: []
   envFrom: []
@@ -65,7 +65,7 @@ alloy:
   command: []
   extraArgs: []
 
-  # name, port, targetPort; also protocol, appProtocol, hostPort, nodePort
+  # Each entry has name, port and targetPort, and optionally protocol, appProtocol, hostPort and nodePort.
   extraPorts: []
   hostAliases: []
 
@@ -74,13 +74,13 @@ alloy:
     dockercontainers: false
     extra: []
 
-  # Without the preset root, as with Alloy's image, unless you name a user; the image's own is 473.
+  # Without the preset, the container runs as root, like Alloy's, unless you set a user. The image's default user is 473.
   securityContext: {} # runAsUser 0; no capabilities, read-only file system
   resources: {} # none; 250m of CPU, 512Mi of memory
-  lifecycle: {} # none; preStop waits 5 s if there are extraPorts
+  lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 
 image:
-  # Nobody publishes the image yet: build it with the Dockerfile, and put here where you pushed it to.
+  # The image is not published yet. Build it from the Dockerfile, push it, and set its location here.
   registry: ""
   repository: collector
   tag: null # the chart's appVersion
@@ -90,11 +90,11 @@ image:
 
 rbac:
   create: true
-  # Roles in these namespaces instead of a ClusterRole. Nodes can't be seen then.
+  # Create Roles in these namespaces instead of a ClusterRole. The collector then has no access to nodes.
   namespaces: []
-  # What the components need that ask the API server, among it all Secrets. Preset: without Secrets and ConfigMaps.
+  # Defaults to the permissions that the Kubernetes components need, including all Secrets. The preset omits Secrets and ConfigMaps.
   rules: null
-  # New: rules of a Role in the release's own namespace.
+  # New: rules for a Role in the release namespace.
   localRules: null # none; Secrets and ConfigMaps
   # Rules for the ClusterRole only.
   clusterRules:
@@ -111,27 +111,27 @@ serviceAccount:
   name: null
   automountServiceAccountToken: true
 
-# Without effect: the collector itself watches its configuration.
+# Has no effect. The collector watches its own configuration.
 configReloader: {}
 
 controller:
   type: null # daemonset; statefulset
-  replicas: null # 1; 3. With a number here the preset has no autoscaler
+  replicas: null # 1; 3. Setting this disables the preset's autoscaler
   extraLabels: {}
   extraAnnotations: {}
-  # Pods of a StatefulSet start at once, not one after the other.
+  # Start the pods of a StatefulSet in parallel instead of in order.
   parallelRollout: true
   minReadySeconds: null # 10; 0
   hostNetwork: false
   hostPID: false
   dnsPolicy: ClusterFirst
-  terminationGracePeriodSeconds: null # 30 s, Kubernetes' own; 60
+  terminationGracePeriodSeconds: null # 30 (the Kubernetes default); 60
   revisionHistoryLimit: 10
   updateStrategy: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
-  topologySpreadConstraints: null # none; over zones and nodes, as far as possible
+  topologySpreadConstraints: null # none; best-effort spread across zones and nodes
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
@@ -139,36 +139,36 @@ controller:
   podDisruptionBudget:
     enabled: null # false; true
     minAvailable: null
-    maxUnavailable: null # 1, unless there is minAvailable
+    maxUnavailable: null # 1, unless minAvailable is set
 
-  # Volumes of a StatefulSet go with their pods.
+  # Delete a StatefulSet's volume claims together with their pods.
   enableStatefulSetAutoDeletePVC: false
 
   autoscaling:
-    # The old place of `horizontal`; its keys work here too.
+    # The former location of the `horizontal` keys, which are still accepted here.
     enabled: false
 
     horizontal:
       enabled: null # false; true
-      # Something else changes the number of pods, such as KEDA.
+      # Set if an external autoscaler, such as KEDA, manages the replica count.
       externalHPA: false
       minReplicas: null # 1; 3
       maxReplicas: null # 5; 20
-      # Per cent of what the pods request, 0 for none
+      # Percentage of the pods' resource requests. 0 disables the target.
       targetCPUUtilizationPercentage: null # 0; 70
       targetMemoryUtilizationPercentage: null # 80; 0
-      # New: metrics as in autoscaling/v2 instead of CPU and memory.
+      # New: autoscaling/v2 metrics to use instead of CPU and memory.
       metrics: []
       # New: scale on the cluster's load instead of CPU and memory. A pod at its capacity has a load of 1. Requires KEDA.
       signal:
         enabled: false
         target: 0.7
       scaleUp:
-        policies: null # none; doubles in 30 s, or 4 pods more
+        policies: null # none; up to 100% or 4 pods every 30 s
         selectPolicy: Max
         stabilizationWindowSeconds: null # 0
       scaleDown:
-        policies: null # none; a quarter in 5 min
+        policies: null # none; up to 25% every 5 min
         selectPolicy: Max
         stabilizationWindowSeconds: null # 300; 900
 
@@ -194,7 +194,7 @@ networkPolicy:
   enabled: false
   flavor: kubernetes
   policyTypes: [Ingress, Egress]
-  # All is allowed, as only you know who talks to whom.
+  # All traffic is allowed by default, because the required connections depend on your configuration.
   ingress: [{}]
   egress: [{}]
 
@@ -215,7 +215,7 @@ serviceMonitor:
   relabelings: []
   tlsConfig: {}
 
-# To one of alloy.extraPorts
+# Routes to one of the ports in alloy.extraPorts.
 ingress:
   enabled: false
   # ingressClassName: nginx
@@ -228,5 +228,5 @@ ingress:
   extraPaths: []
   tls: []
 
-# Other objects; templates in them are filled in.
+# Additional objects, rendered as templates.
 extraObjects: []

@@ -1,4 +1,4 @@
-# Autoscalers of both directions, as Alloy's chart has them.
+# Horizontal and vertical autoscalers, configured as in Alloy's chart.
 # helm: --api-versions autoscaling.k8s.io/v1
 # has: averageUtilization: 60
 # has: averageUtilization: 80

@@ -1,4 +1,4 @@
-# A cluster as in a values file for Alloy, with TLS instead of a key, on the network of the host.
+# Clustering configured as for Alloy's chart, with TLS instead of a shared key, on the host network.
 # has: replicas: 3
 # has: - --cluster.enabled
 # has: --cluster.join-addresses=test-collector-cluster

@@ -1,4 +1,4 @@
-# Whatever the user gives the container stays what it is, also text that looks like something else.
+# Container settings are passed through unchanged, including strings that look like other YAML types.
 # has: - "true"
 # has: - "--log.level=debug"
 # has: value: "0123"

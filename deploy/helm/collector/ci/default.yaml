@@ -1,4 +1,4 @@
-# Nothing set: Alloy's defaults.
+# With no values set, the chart uses Alloy's defaults.
 # has: kind: DaemonSet
 # has: image: "collector:0.1.0"
 # has: --storage.path=/tmp/alloy

@@ -1,4 +1,4 @@
-# What needs rights on the host: root, whatever else the context says.
+# Host access. The container runs as root even when other security context fields are set.
 # has: privileged: true
 # has: runAsUser: 0
 # has: path: /var/log

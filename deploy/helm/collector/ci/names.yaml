@@ -1,4 +1,4 @@
-# Names, registries, and other objects beside those of the chart.
+# Name overrides, image registries and extra objects.
 # has: image: "quay.example/team/collector@sha256:82575a7be3e4770e53f620298e58bcc4cdb0fd0338e01c4b206cae9e3ca46ebf"
 # has: imagePullPolicy: Always
 # has: - name: registry-login

@@ -1,4 +1,4 @@
-# Everything by which others reach the pods.
+# All the options that expose the pods on the network.
 # has: nodePort: 31128
 # has: nodePort: 31129
 # has: externalTrafficPolicy: Local

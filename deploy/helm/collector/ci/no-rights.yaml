@@ -1,4 +1,4 @@
-# Empty lists are a choice.
+# Empty lists are not replaced with defaults.
 # has: rules:
 # has: []
 # lacks: verbs

@@ -1,4 +1,4 @@
-# Names that Alloy's chart still takes, and what a copy of its values.yaml has.
+# Legacy keys that Alloy's chart still accepts, and values copied from its values.yaml.
 # has: image: "docker.io/collector:0.1.0"
 # has: kind: HorizontalPodAutoscaler
 # has: maxReplicas: 7

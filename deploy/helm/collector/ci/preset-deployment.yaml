@@ -1,4 +1,4 @@
-# What the user sets wins over the preset.
+# Explicit values override the preset.
 # has: kind: Deployment
 # has: minAvailable: 50%
 # has: emptyDir
@@ -17,7 +17,7 @@ controller:
   terminationGracePeriodSeconds: 40
   podDisruptionBudget:
     minAvailable: 50%
-  # Ignored, as only StatefulSets have claims.
+  # Ignored, because only StatefulSets have volume claim templates.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,4 +1,4 @@
-# Something else sets the number of pods.
+# An external autoscaler manages the replica count.
 # has: kind: StatefulSet
 # lacks: replicas:
 # lacks: kind: HorizontalPodAutoscaler

@@ -1,4 +1,4 @@
-# An adapter gives the sum of collector_scale_load_ratio to Kubernetes' own autoscaler.
+# A metrics adapter exposes the sum of collector_scale_load_ratio to the HorizontalPodAutoscaler.
 # has: kind: HorizontalPodAutoscaler
 # has: averageValue: 700m
 # lacks: type: Resource

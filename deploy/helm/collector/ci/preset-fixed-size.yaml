@@ -1,4 +1,4 @@
-# Five pods that keep their data, with a port to which others push.
+# Five pods with persistent storage and a port for pushed data.
 # has: replicas: 5
 # has: mountPath: "/var/lib/collector"
 # has: - name: "data"

@@ -1,4 +1,4 @@
-# OpenShift chooses the user.
+# OpenShift assigns the user ID.
 # helm: --api-versions security.openshift.io/v1
 # has: runAsNonRoot: true
 # lacks: runAsUser

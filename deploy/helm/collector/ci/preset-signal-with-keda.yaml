@@ -1,4 +1,4 @@
-# A cluster that has KEDA.
+# A cluster with KEDA installed.
 # helm: --api-versions apps/v1/StatefulSet --api-versions keda.sh/v1alpha1
 # has: kind: ScaledObject
 preset: cluster

@@ -1,4 +1,4 @@
-# KEDA asks the cluster for its load.
+# KEDA polls the cluster's load.
 # has: kind: ScaledObject
 # has: url: "http://test-collector.monitoring.svc:12345/ui/api/v1/cluster/scale"
 # has: targetValue: "0.7"

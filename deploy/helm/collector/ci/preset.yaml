@@ -1,4 +1,4 @@
-# The preset as it is. The plain manifests show the whole of it.
+# The preset with no overrides. The plain manifests contain the full output.
 # has: kind: StatefulSet
 # has: serviceName: test-collector-cluster
 # has: podManagementPolicy: Parallel

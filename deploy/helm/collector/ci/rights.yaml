@@ -1,4 +1,4 @@
-# Rights in two namespaces only, for an account that is there already.
+# Permissions in two namespaces only, for an existing service account.
 # has: namespace: shop
 # has: namespace: stock
 # has: name: known

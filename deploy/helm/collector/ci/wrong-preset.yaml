@@ -1,2 +1,2 @@
-# fails: preset: "group" is not known; set it to cluster, or leave it out
+# fails: preset: unknown value "group"; set it to cluster or omit it
 preset: group

@@ -1,3 +1,3 @@
-# fails: alloy.listenScheme: the port speaks HTTPS only with --cluster.enable-tls
+# fails: alloy.listenScheme: HTTPS requires --cluster.enable-tls
 alloy:
   listenScheme: HTTPS

@@ -1,4 +1,4 @@
-{{- /* Names that templates in a values file for Alloy's chart may use. */ -}}
+{{- /* Aliases for the named templates that a values file for Alloy's chart may use. */ -}}
 {{- define "alloy.name" }}{{ include "collector.name" . }}{{ end -}}
 {{- define "alloy.fullname" }}{{ include "collector.fullname" . }}{{ end -}}
 {{- define "alloy.namespace" }}{{ include "collector.namespace" . }}{{ end -}}

@@ -1,12 +1,12 @@
 {{- /*
-Every template begins with this. It brings the values into one form: old names become new ones, and what the user left open
-gets its default. Helm merges values.yaml with the user's file before a template can look, so keys whose default depends on
-something are null there, and have it here.
+Every template includes this first. It normalizes the values by mapping legacy keys to current ones and applying defaults.
+Helm merges values.yaml with the user's values before any template runs, so keys with a conditional default are null in
+values.yaml and get their default here.
 */ -}}
 {{- define "collector.prepare" -}}
 {{- with .Values.agent }}{{ $_ := mustMergeOverwrite $.Values.alloy . }}{{ end -}}
 
-{{- /* A copy of the values of Alloy's chart names Alloy's image, whatever the tag. */ -}}
+{{- /* Values copied from Alloy's chart refer to Alloy's image. Replace it regardless of the tag. */ -}}
 {{- if regexMatch "(^|/)grafana/(alloy|agent)$" .Values.image.repository -}}
 {{- $_ := mustMergeOverwrite .Values.image (dict "repository" .Chart.Name "tag" "" "digest" "") -}}
 {{- end -}}
@@ -24,7 +24,7 @@ something are null there, and have it here.
 {{- $parent = index $parent . -}}
 {{- end -}}
 {{- $value := index $parent (last $keys) -}}
-{{- /* An empty map is no choice either: a copy of the values of Alloy's chart has it. */ -}}
+{{- /* An empty map also counts as unset, because values copied from Alloy's chart contain empty maps. */ -}}
 {{- if or (kindIs "invalid" $value) (and (kindIs "map" $value) (empty $value)) -}}
 {{- $_ := set $parent (last $keys) $default -}}
 {{- end -}}
@@ -39,18 +39,18 @@ something are null there, and have it here.
 {{- $controller := .Values.controller -}}
 {{- $scaling := $controller.autoscaling.horizontal -}}
 {{- $budget := $controller.podDisruptionBudget -}}
-{{- /* OpenShift gives each namespace its own range of users, and refuses others. */ -}}
+{{- /* OpenShift assigns each namespace a range of user IDs and rejects IDs outside it. */ -}}
 {{- $user := not (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
 {{- if .Values.preset -}}
 {{- $type := $controller.type | default "statefulset" -}}
 controller.type: {{ $type }}
-# Who sets a number wants that number.
+# An explicit replica count disables the autoscaler.
 controller.autoscaling.horizontal.enabled: {{ and (ne $type "daemonset") (kindIs "invalid" $controller.replicas) (not $scaling.externalHPA) }}
 controller.autoscaling.horizontal.minReplicas: 3
 controller.autoscaling.horizontal.maxReplicas: 20
 controller.autoscaling.horizontal.targetCPUUtilizationPercentage: 70
 controller.autoscaling.horizontal.targetMemoryUtilizationPercentage: 0
-# Up at once, as a pod that has too much falls behind; down slowly, so that few hand over their targets at a time.
+# Scale up immediately, because an overloaded pod falls behind. Scale down slowly, so that few pods hand over targets at once.
 controller.autoscaling.horizontal.scaleUp.policies:
   - {type: Percent, value: 100, periodSeconds: 30}
   - {type: Pods, value: 4, periodSeconds: 30}
@@ -61,7 +61,7 @@ controller.autoscaling.horizontal.scaleDown.stabilizationWindowSeconds: 900
 controller.replicas: 3
 controller.minReadySeconds: 0
 controller.podDisruptionBudget.enabled: {{ ne $type "daemonset" }}
-# A pod takes up to 25 s to leave.
+# A pod takes up to 25 s to leave the cluster.
 controller.terminationGracePeriodSeconds: 60
 controller.topologySpreadConstraints:
   {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -76,18 +76,18 @@ alloy.clustering.enabled: true
 alloy.storagePath: /var/lib/collector
 alloy.initialDelaySeconds: 1
 alloy.periodSeconds: 5
-# Not /-/healthy: that fails too when only the receiver is down.
+# Does not use /-/healthy, which also fails when only the receiver is down.
 alloy.livenessProbe:
   tcpSocket:
     port: {{ $alloy.listenPort }}
 {{- if and $alloy.extraPorts (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-# Who pushes to the pod needs a moment to learn that it leaves.
+# Gives clients that push to the pod time to notice that it is terminating.
 alloy.lifecycle:
   preStop:
     sleep:
       seconds: 5
 {{- end }}
-# The autoscaler needs a request of CPU; a limit of it would delay scrapes.
+# The autoscaler needs a CPU request. A CPU limit would delay scrapes.
 alloy.resources:
   requests: {cpu: 250m, memory: 512Mi}
   limits: {memory: 512Mi}
@@ -107,7 +107,7 @@ global.podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   {{- end }}
 {{- if kindIs "invalid" .Values.rbac.rules }}
-# Secrets of other namespaces are nobody's business.
+# Restricts access to Secrets to the release namespace.
 rbac.localRules:
   - apiGroups: [""]
     resources: [configmaps, secrets]
@@ -131,7 +131,7 @@ alloy.initialDelaySeconds: 10
 alloy.periodSeconds: 10
 {{- $pod := .Values.global.podSecurityContext | default dict }}
 {{- if and $user (not (or $pod.runAsUser $pod.runAsNonRoot (get ($alloy.securityContext | default dict) "runAsNonRoot"))) }}
-# As in Alloy's image, so that files of the host and volumes written by Alloy can be read. Ours has the user 473.
+# Run as root, like Alloy's image, to read host files and volumes written by Alloy. The collector image defaults to user 473.
 alloy.securityContext.runAsUser: 0
 {{- end }}
 {{- end }}
@@ -165,19 +165,19 @@ rbac.rules:
   {{- end }}
 {{- end -}}
 
-{{- /* What would fail in the cluster, or do something else than meant, fails here. */ -}}
+{{- /* Rejects values that would fail in the cluster or have an unintended effect. */ -}}
 {{- define "collector.check" -}}
 {{- $controller := .Values.controller -}}
 {{- $scaling := $controller.autoscaling.horizontal -}}
 {{- $budget := $controller.podDisruptionBudget -}}
 {{- if not (has (.Values.preset | default "") (list "" "cluster")) -}}
-{{- fail (printf "preset: %q is not known; set it to cluster, or leave it out" .Values.preset) -}}
+{{- fail (printf "preset: unknown value %q; set it to cluster or omit it" .Values.preset) -}}
 {{- end -}}
 {{- if not (has $controller.type (list "daemonset" "deployment" "statefulset")) -}}
-{{- fail (printf "controller.type: %q is not known; set it to daemonset, deployment or statefulset" $controller.type) -}}
+{{- fail (printf "controller.type: unknown value %q; set it to daemonset, deployment or statefulset" $controller.type) -}}
 {{- end -}}
 {{- if and $scaling.enabled $scaling.externalHPA -}}
-{{- fail "controller.autoscaling.horizontal: enabled and externalHPA are both true, so two autoscalers would change the number of pods; set one of them to false" -}}
+{{- fail "controller.autoscaling.horizontal: enabled and externalHPA are both true, so two autoscalers would manage the replica count; set one of them to false" -}}
 {{- end -}}
 {{- /* Helm lists kinds only when it is connected to a cluster. Offline, `helm template` cannot know whether KEDA is installed. */ -}}
 {{- $apis := .Capabilities.APIVersions -}}
@@ -188,36 +188,36 @@ rbac.rules:
 {{- range .Values.alloy.extraPorts -}}
 {{- $ports = append $ports (.port | default .targetPort) -}}
 {{- end -}}
-{{- $wanted := .Values.ingress.faroPort | int -}}
+{{- $ingressPort := .Values.ingress.faroPort | int -}}
 {{- $isServed := false -}}
 {{- range $ports -}}
-{{- if eq (int .) $wanted -}}{{- $isServed = true -}}{{- end -}}
+{{- if eq (int .) $ingressPort -}}{{- $isServed = true -}}{{- end -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not $isServed) (not .Values.ingress.extraPaths) -}}
-{{- fail (printf "ingress.faroPort: the Service has no port %d; add it to alloy.extraPorts, or set faroPort to alloy.listenPort" $wanted) -}}
+{{- fail (printf "ingress.faroPort: the Service has no port %d; add it to alloy.extraPorts, or set faroPort to alloy.listenPort" $ingressPort) -}}
 {{- end -}}
 {{- $mayHaveTLS := or (not .Values.alloy.configMap.create) (contains "cert_" (toString .Values.alloy.configMap.content)) -}}
 {{- if and (eq (upper .Values.alloy.listenScheme) "HTTPS") (not $mayHaveTLS) (not (contains "--cluster.enable-tls" (join " " .Values.alloy.extraArgs))) -}}
-{{- fail "alloy.listenScheme: the port speaks HTTPS only with --cluster.enable-tls in alloy.extraArgs, or with the block http > tls; add one with its certificates, or leave HTTP" -}}
+{{- fail "alloy.listenScheme: HTTPS requires --cluster.enable-tls in alloy.extraArgs or an http > tls block in the configuration; add one of them with its certificates, or use HTTP" -}}
 {{- end -}}
 {{- if $budget.enabled -}}
 {{- if eq $controller.type "daemonset" -}}
-{{- fail "controller.podDisruptionBudget: a DaemonSet's pods are not evicted, so a budget has no effect; set enabled to false, or another controller.type" -}}
+{{- fail "controller.podDisruptionBudget: a DaemonSet's pods are not evicted, so a budget has no effect; set enabled to false or use another controller.type" -}}
 {{- end -}}
 {{- if and $budget.minAvailable $budget.maxUnavailable -}}
-{{- fail "controller.podDisruptionBudget: Kubernetes takes minAvailable or maxUnavailable, not both; leave one out" -}}
+{{- fail "controller.podDisruptionBudget: minAvailable and maxUnavailable are mutually exclusive; remove one of them" -}}
 {{- end -}}
 {{- end -}}
 {{- if and (include "collector.hasAutoscaler" .) (not $scaling.signal.enabled) (not $scaling.metrics) -}}
 {{- range $resource, $target := dict "cpu" $scaling.targetCPUUtilizationPercentage "memory" $scaling.targetMemoryUtilizationPercentage -}}
 {{- if and $target (not (dig "requests" $resource "" ($.Values.alloy.resources | default dict))) -}}
-{{- fail (printf "controller.autoscaling.horizontal: the target is a share of what the pods request, and alloy.resources.requests.%s is missing; set it" $resource) -}}
+{{- fail (printf "controller.autoscaling.horizontal: the utilization target is a percentage of the resource request, but alloy.resources.requests.%s is missing; set it" $resource) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{- /* Whether this chart makes something that changes the number of pods. */ -}}
+{{- /* Whether the chart creates an autoscaler that manages the replica count. */ -}}
 {{- define "collector.hasAutoscaler" -}}
 {{- if and .Values.controller.autoscaling.horizontal.enabled (ne .Values.controller.type "daemonset") }}true{{ end -}}
 {{- end -}}

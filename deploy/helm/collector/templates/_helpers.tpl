@@ -2,7 +2,7 @@
 {{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- /* The prefix of all objects: the release's name, and the chart's unless it is part of that. */ -}}
+{{- /* The name prefix of all objects: the release name, followed by the chart name unless the release name contains it. */ -}}
 {{- define "collector.fullname" -}}
 {{- $name := .Values.nameOverride | default .Chart.Name -}}
 {{- $long := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) -}}
@@ -13,7 +13,7 @@
 {{- .Values.namespaceOverride | default .Release.Namespace -}}
 {{- end -}}
 
-{{- /* Objects of the chart find each other by these. They can't change in a running workload. */ -}}
+{{- /* Selector labels. They are immutable once the workload exists. */ -}}
 {{- define "collector.selector" -}}
 app.kubernetes.io/name: {{ include "collector.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -26,7 +26,7 @@ app.kubernetes.io/version: {{ regexReplaceAll "^(:|@sha256:)" (include "collecto
 app.kubernetes.io/managed-by: {{ .Release.Service | quote }}
 {{- end -}}
 
-{{- /* Called with the root and what the name ends with. More labels may follow. */ -}}
+{{- /* Takes the root context and a name suffix. The caller can append more labels. */ -}}
 {{- define "collector.metadata" -}}
 {{- $root := first . -}}
 name: {{ include "collector.fullname" $root }}{{ last . }}
@@ -39,7 +39,7 @@ labels:
 {{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "collector.fullname" .) "default") -}}
 {{- end -}}
 
-{{- /* What follows the repository in the image's name. */ -}}
+{{- /* The tag or digest suffix of the image reference. */ -}}
 {{- define "collector.version" -}}
 {{- with .Values.image -}}
 {{- if .digest -}}
@@ -63,7 +63,7 @@ labels:
 {{- .Values.alloy.configMap.key | default "config.alloy" -}}
 {{- end -}}
 
-{{- /* The Secret with the cluster's key; nothing if there is no cluster, or if its flags already say whom to trust. */ -}}
+{{- /* The name of the cluster key Secret. Empty if clustering is disabled or extraArgs already configures peer authentication. */ -}}
 {{- define "collector.keySecret" -}}
 {{- $clustering := .Values.alloy.clustering -}}
 {{- $own := regexMatch "cluster\\.(key-file|enable-tls|insecure)" (join " " .Values.alloy.extraArgs) -}}
@@ -76,7 +76,7 @@ labels:
 {{- get (dict "daemonset" "DaemonSet" "deployment" "Deployment" "statefulset" "StatefulSet") .Values.controller.type -}}
 {{- end -}}
 
-{{- /* Where the cluster tells its load, for autoscalers in other namespaces. */ -}}
+{{- /* The URL that reports the cluster's load, reachable by autoscalers in other namespaces. */ -}}
 {{- define "collector.scaleURL" -}}
 {{- $alloy := .Values.alloy -}}
 {{- $service := printf "%s%s.%s.svc" (include "collector.fullname" .) (.Values.service.enabled | ternary "" "-cluster") (include "collector.namespace" .) -}}

@@ -118,8 +118,8 @@ spec:
     - {{ . | quote }}
     {{- end }}
   env:
-    # The label `instance` of the collector's own metrics. Configurations for a DaemonSet find their node by it, as with Alloy's chart;
-    # of other controllers two pods may run on one node.
+    # Sets the `instance` label of the collector's own metrics. In a DaemonSet it is the node name, which configurations rely on,
+    # as with Alloy's chart. Other controllers can run two pods on one node.
     - name: HOSTNAME
       valueFrom:
         fieldRef:
@@ -135,7 +135,7 @@ spec:
         fieldRef:
           fieldPath: status.podIP
     {{- end }}
-    # Pods have this label since Kubernetes 1.35; before, the zone is unknown.
+    # Pods have this label from Kubernetes 1.35. On older versions, the zone is unknown.
     - name: COLLECTOR_CLUSTER_ZONE
       valueFrom:
         fieldRef:
@@ -180,7 +180,7 @@ spec:
   {{- end }}
   {{- end }}
   volumeMounts:
-    # A whole folder, as Kubernetes does not renew single files.
+    # Mounts the whole directory, because Kubernetes does not update single-file mounts.
     - name: config
       mountPath: /etc/alloy
     {{- if include "collector.keySecret" . }}
@@ -207,7 +207,7 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{- /* The preset's volume for storagePath; nothing where the user mounts one there, or around it. */ -}}
+{{- /* The preset's volume for storagePath. Empty if the user mounts a volume at that path or at a parent directory. */ -}}
 {{- define "collector.storageVolume" -}}
 {{- $path := printf "%s/" (trimSuffix "/" .Values.alloy.storagePath) -}}
 {{- $mounted := not .Values.preset -}}

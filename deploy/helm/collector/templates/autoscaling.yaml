@@ -21,7 +21,7 @@ spec:
       behavior:
         {{- include "collector.behavior" $scaling | nindent 8 }}
   triggers:
-    # The load of all pods together, so it does not matter which one answers.
+    # Every pod reports the load of the whole cluster, so any of them can serve the request.
     - type: metrics-api
       metricType: AverageValue
       metadata:
@@ -46,7 +46,7 @@ spec:
     {{- with $scaling.metrics }}
     {{- toYaml . | nindent 4 }}
     {{- else }}
-    {{- /* Memory first, as Kubernetes gives them back: Argo CD would see another order as a difference. */}}
+    {{- /* Memory comes first, matching the order that Kubernetes returns. Argo CD would report any other order as drift. */}}
     {{- range $metric := list (list "memory" $scaling.targetMemoryUtilizationPercentage) (list "cpu" $scaling.targetCPUUtilizationPercentage) }}
     {{- with last $metric }}
     - type: Resource
@@ -61,7 +61,7 @@ spec:
 {{- end }}
 {{- end }}
 {{- $vertical := $controller.autoscaling.vertical }}
-{{- /* Clusters without that autoscaler would refuse the object. */ -}}
+{{- /* Clusters without the Vertical Pod Autoscaler would reject this object. */ -}}
 {{- if and $vertical.enabled (.Capabilities.APIVersions.Has "autoscaling.k8s.io/v1") }}
 ---
 apiVersion: autoscaling.k8s.io/v1
@@ -79,7 +79,7 @@ spec:
   {{- end }}
   {{- with $vertical.resourcePolicy }}
   resourcePolicy:
-    {{- /* Alloy's chart calls the container alloy. */}}
+    {{- /* Alloy's chart names the container alloy. */}}
     {{- toYaml . | replace "containerName: alloy" "containerName: collector" | nindent 4 }}
   {{- end }}
   {{- with $vertical.updatePolicy }}

@@ -7,7 +7,7 @@ metadata:
   {{- include "collector.metadata" (list . "") | nindent 2 }}
 data:
   {{- $content := tpl $alloy.configMap.content . | default (.Files.Get (printf "config/%s.alloy" (.Values.preset | default "default"))) }}
-  {{- /* The 2 is the indentation, as the first line may be indented further. */}}
+  {{- /* The 2 sets the indentation explicitly, because the first line may be indented further. */}}
   {{ include "collector.configMapKey" . }}: |2
 {{ regexReplaceAll "(?m)^(.)" (trimSuffix "\n" $content) "    ${1}" }}
 {{- end }}
@@ -20,6 +20,6 @@ kind: Secret
 metadata:
   {{- include "collector.metadata" (list . "-cluster-key") | nindent 2 }}
 data:
-  # An upgrade keeps the key: pods with another one are refused.
+  # Upgrades keep the existing key, because the cluster rejects pods with a different one.
   {{ $alloy.clustering.keySecret.key }}: {{ dig "data" $alloy.clustering.keySecret.key (randAlphaNum 64 | b64enc) $present }}
 {{- end }}

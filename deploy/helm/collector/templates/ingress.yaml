@@ -21,7 +21,7 @@ spec:
     {{- tpl (toYaml .) $ | nindent 4 }}
   {{- end }}
   rules:
-    {{- /* Without hosts, one rule for any. */}}
+    {{- /* If no hosts are set, a single rule matches all hosts. */}}
     {{- range $ingress.hosts | default (list "") }}
     - http:
         paths:

@@ -30,7 +30,7 @@ automountServiceAccountToken: {{ $account.automountServiceAccountToken }}
 {{- end }}
 {{- end }}
 
-{{- /* A role, and the binding that gives it to the pods. */ -}}
+{{- /* A role and its binding to the pods' service account. */ -}}
 {{- define "collector.grant" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

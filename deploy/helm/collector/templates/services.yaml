@@ -38,7 +38,7 @@ spec:
 {{- end }}
 {{- if or $alloy.clustering.enabled (eq .Values.controller.type "statefulset") }}
 ---
-# Gives pods their names, and lets them find each other before they are ready.
+# Provides DNS names for the pods, so that they can discover each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -49,7 +49,7 @@ spec:
   selector:
     {{- include "collector.selector" . | nindent 4 }}
   ports:
-    # Not http-metrics: a ServiceMonitor would take each pod twice.
+    # Not named http-metrics, because a ServiceMonitor would then scrape each pod twice.
     - name: {{ $alloy.clustering.portName | quote }}
       port: {{ $alloy.listenPort }}
       targetPort: {{ $alloy.listenPort }}

@@ -23,7 +23,7 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- if eq $kind "StatefulSet" }}
-  # The headless Service, so that each pod has a name.
+  # The headless Service, which gives each pod a DNS name.
   serviceName: {{ include "collector.fullname" . }}-cluster
   {{- if $controller.parallelRollout }}
   podManagementPolicy: Parallel

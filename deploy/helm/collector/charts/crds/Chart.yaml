@@ -1,4 +1,4 @@
-# A chart of its own, since Helm installs the folder crds/ of a chart always or never.
+# A separate chart, because Helm cannot install a chart's crds/ directory conditionally.
 apiVersion: v2
 name: crds
 version: 0.0.0

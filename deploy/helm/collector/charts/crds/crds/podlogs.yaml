@@ -1,4 +1,4 @@
-# What loki.source.podlogs reads. Alloy installs the same resource, so either may come first.
+# The resource that loki.source.podlogs reads. Alloy installs the same CRD, so either chart can be installed first.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -17,7 +17,7 @@ spec:
       storage: true
       schema:
         openAPIV3Schema:
-          description: Which pods' logs are collected, and with which labels.
+          description: Selects the pods to collect logs from and defines the labels of those logs.
           type: object
           properties:
             spec:
@@ -25,7 +25,7 @@ spec:
               required: [selector]
               properties:
                 selector:
-                  description: Labels of the pods; an empty selector takes all.
+                  description: Selects pods by label. An empty selector matches all pods.
                   type: object
                   x-kubernetes-map-type: atomic
                   properties:
@@ -48,7 +48,7 @@ spec:
                             items:
                               type: string
                 namespaceSelector:
-                  description: Labels of the namespaces; without it only the PodLogs' own counts.
+                  description: Selects namespaces by label. Defaults to the namespace of the PodLogs object.
                   type: object
                   x-kubernetes-map-type: atomic
                   properties:
@@ -71,7 +71,7 @@ spec:
                             items:
                               type: string
                 relabelings:
-                  description: Rules for the labels of the pods, as in loki.relabel.
+                  description: Relabeling rules applied to the pod labels, as in loki.relabel.
                   type: array
                   items:
                     type: object
