@@ -1,11 +1,11 @@
-"""Sends traces, metrics and logs with OpenTelemetry's SDK for Python through a collector, and compares what
-arrives with what was sent: in quiet, while the receiver is away, and after the collector was killed. Ends
-with 0 if nothing was lost or changed.
+"""Sends traces, metrics and logs through a collector with the OpenTelemetry Python SDK, and compares what was
+received with what was sent: in normal operation, during a receiver outage, and after killing the collector.
+Exits with 0 if nothing was lost or changed.
 
     pip install opentelemetry-sdk==1.46.1 opentelemetry-exporter-otlp==1.46.1 zstandard python-snappy
-    python sdk.py COLLECTOR FOLDER PORT PORT PORT PORT PORT PORT
+    python sdk.py COLLECTOR DIRECTORY PORT PORT PORT PORT PORT PORT
 
-COLLECTOR is the program, FOLDER an empty one, and the ports are six free ones.
+COLLECTOR is the binary, DIRECTORY is an empty directory, and the six ports must be free.
 """
 
 import base64
@@ -49,14 +49,14 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.trace import Link, SpanKind, StatusCode
 
-COLLECTOR, FOLDER = sys.argv[1:3]
+COLLECTOR, DIRECTORY = sys.argv[1:3]
 UI, GRPC_IN, HTTP_IN, RELAY, GRPC_OUT, HTTP_OUT = map(int, sys.argv[3:])
 
-# Each way out of the collector gets everything. The receiver knows them by a header.
-WAYS = {
-    f"{form}_{packing}": (form, packing)
-    for form in ("grpc", "proto", "json")
-    for packing in ("none", "gzip", "zstd", "snappy")
+# Every exporter gets all the data. The receiver identifies the exporter by the `route` header.
+ROUTES = {
+    f"{encoding}_{compression}": (encoding, compression)
+    for encoding in ("grpc", "proto", "json")
+    for compression in ("none", "gzip", "zstd", "snappy")
 }
 
 
@@ -64,7 +64,7 @@ class Signal(NamedTuple):
     request: type
     response: type
     serve: callable
-    encode: callable  # as the SDK does it
+    encode: callable  # the SDK's encoder
     exporters: dict
 
 
@@ -97,16 +97,16 @@ SIGNALS = {
 
 
 def config():
-    ways, inputs = "", []
-    for name, (form, packing) in WAYS.items():
-        if form != "grpc":
+    routes, inputs = "", []
+    for name, (encoding, compression) in ROUTES.items():
+        if encoding != "grpc":
             port = HTTP_OUT
-        elif packing in ("none", "gzip"):
+        elif compression in ("none", "gzip"):
             port = GRPC_OUT
         else:
-            port = RELAY  # gRPC for Python can't unpack these, but the collector can
-        ways += exporter(name, form, packing, port, f'headers = {{ "way" = "{name}" }}')
-        inputs.append(f"{component(form)}.{name}.input")
+            port = RELAY  # Python's gRPC cannot decompress these, so the collector relays them
+        routes += exporter(name, encoding, compression, port, f'headers = {{ "route" = "{name}" }}')
+        inputs.append(f"{component(encoding)}.{name}.input")
     relay = exporter("relay", "proto", "none", HTTP_OUT, "auth = otelcol.auth.headers.relay.handler")
     return f"""
 otelcol.storage.file "default" {{ }}
@@ -116,7 +116,7 @@ otelcol.receiver.otlp "default" {{
     http {{ endpoint = "127.0.0.1:{HTTP_IN}" }}
     {output(inputs)}
 }}
-{ways}
+{routes}
 otelcol.receiver.otlp "relay" {{
     grpc {{
         endpoint         = "127.0.0.1:{RELAY}"
@@ -127,15 +127,15 @@ otelcol.receiver.otlp "relay" {{
 
 otelcol.auth.headers "relay" {{
     header {{
-        key          = "way"
-        from_context = "way"
+        key          = "route"
+        from_context = "route"
     }}
 }}
 {relay}"""
 
 
-def component(form):
-    return "otelcol.exporter.otlp" if form == "grpc" else "otelcol.exporter.otlphttp"
+def component(encoding):
+    return "otelcol.exporter.otlp" if encoding == "grpc" else "otelcol.exporter.otlphttp"
 
 
 def output(inputs):
@@ -143,18 +143,18 @@ def output(inputs):
     return "output {\n" + "\n".join(lines) + "\n}"
 
 
-def exporter(name, form, packing, port, mark):
-    # A machine with other things to do takes its time, and what is late comes twice.
+def exporter(name, encoding, compression, port, client_option):
+    # Requests can be slow on a busy machine, and a timeout would cause duplicates.
     timeout = 'timeout = "300s"'
-    outside, inside = (timeout, "") if form == "grpc" else (f'encoding = "{form}"', timeout)
+    outside, inside = (timeout, "") if encoding == "grpc" else (f'encoding = "{encoding}"', timeout)
     return f"""
-{component(form)} "{name}" {{
+{component(encoding)} "{name}" {{
     {outside}
     client {{
         endpoint    = "http://127.0.0.1:{port}"
-        compression = "{packing}"
+        compression = "{compression}"
         {inside}
-        {mark}
+        {client_option}
     }}
     sending_queue {{ storage = otelcol.storage.file.default.handler }}
     retry_on_failure {{
@@ -166,20 +166,20 @@ def exporter(name, form, packing, port, mark):
 
 
 def start():
-    with open(f"{FOLDER}/log", "a") as log:
-        arguments = [f"--server.http.listen-addr=127.0.0.1:{UI}", f"--storage.path={FOLDER}/data"]
-        process = subprocess.Popen([COLLECTOR, "run", f"{FOLDER}/config.alloy", *arguments], stderr=log)
+    with open(f"{DIRECTORY}/log", "a") as log:
+        arguments = [f"--server.http.listen-addr=127.0.0.1:{UI}", f"--storage.path={DIRECTORY}/data"]
+        process = subprocess.Popen([COLLECTOR, "run", f"{DIRECTORY}/config.alloy", *arguments], stderr=log)
     if not until(lambda: urllib.request.urlopen(f"http://127.0.0.1:{UI}/-/ready")):
         process.kill()
-        sys.exit(f"the collector does not start: see {FOLDER}/log")
+        sys.exit(f"the collector failed to start: see {DIRECTORY}/log")
     return process
 
 
-def until(is_so, seconds=120):
+def until(condition, seconds=120):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         try:
-            if is_so():
+            if condition():
                 return True
         except OSError:
             pass
@@ -187,43 +187,43 @@ def until(is_so, seconds=120):
     return False
 
 
-# What is compared.
+# The data to compare.
 
 lock = threading.Lock()
 sent = Counter()
-answered = Counter()  # what of it the collector has said to have
-arrived = defaultdict(Counter)  # by way
+acknowledged = Counter()  # the items that the collector has acknowledged
+received = defaultdict(Counter)  # by route
 
 
 def items(request):
-    """Spans, data points and log records, each with what it belongs to: requests are cut and joined."""
+    """Yields each span, data point and log record with its resource and scope, independent of batching."""
     for resource in next(iter(request.ListFields()))[1]:
-        of_resource = resource.resource.SerializeToString(deterministic=True), resource.schema_url
+        resource_key = resource.resource.SerializeToString(deterministic=True), resource.schema_url
         for scope in getattr(resource, resource.DESCRIPTOR.fields[1].name):
-            of_scope = scope.scope.SerializeToString(deterministic=True), scope.schema_url
+            scope_key = scope.scope.SerializeToString(deterministic=True), scope.schema_url
             for item in getattr(scope, scope.DESCRIPTOR.fields[1].name):
                 for part in points(item) if item.DESCRIPTOR.name == "Metric" else [item]:
-                    yield *of_resource, *of_scope, part.SerializeToString(deterministic=True)
+                    yield *resource_key, *scope_key, part.SerializeToString(deterministic=True)
 
 
 def points(metric):
-    """The metric with each of its points alone."""
+    """Yields a single-point copy of the metric for each of its data points."""
     kind = metric.WhichOneof("data")
     for point in getattr(metric, kind).data_points:
-        alone = type(metric)()
-        alone.CopyFrom(metric)
-        del getattr(alone, kind).data_points[:]
-        getattr(alone, kind).data_points.append(point)
-        yield alone
+        single = type(metric)()
+        single.CopyFrom(metric)
+        del getattr(single, kind).data_points[:]
+        getattr(single, kind).data_points.append(point)
+        yield single
 
 
 # The receiver.
 
 
-def take(way, request):
+def record(route, request):
     found = Counter(items(request))
     with lock:
-        arrived[way].update(found)
+        received[route].update(found)
 
 
 class Receiver:
@@ -233,7 +233,7 @@ class Receiver:
             signal.serve(Service(signal.response), self.grpc)
         self.grpc.add_insecure_port(f"127.0.0.1:{GRPC_OUT}")
         self.grpc.start()
-        self.http = ThreadingHTTPServer(("127.0.0.1", HTTP_OUT), Posts)
+        self.http = ThreadingHTTPServer(("127.0.0.1", HTTP_OUT), HttpHandler)
         threading.Thread(target=self.http.serve_forever, daemon=True).start()
 
     def stop(self):
@@ -247,12 +247,12 @@ class Service:
         self.response = response
 
     def Export(self, request, context):
-        take(dict(context.invocation_metadata())["way"], request)
+        record(dict(context.invocation_metadata())["route"], request)
         return self.response()
 
 
-class Posts(BaseHTTPRequestHandler):
-    unpack = {
+class HttpHandler(BaseHTTPRequestHandler):
+    decompress = {
         None: bytes,
         "gzip": gzip.decompress,
         "snappy": snappy.decompress,
@@ -261,20 +261,20 @@ class Posts(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        body = self.unpack[self.headers["Content-Encoding"]](body)
+        body = self.decompress[self.headers["Content-Encoding"]](body)
         request = SIGNALS[self.path.removeprefix("/v1/")].request()
         is_json = self.headers["Content-Type"] == "application/json"
         if is_json:
             json_format.ParseDict(json.loads(body, object_hook=with_base64), request)
         else:
             request.ParseFromString(body)
-        take(self.headers["way"], request)
-        answer = b"{}" if is_json else b""
+        record(self.headers["route"], request)
+        response = b"{}" if is_json else b""
         self.send_response(200)
         self.send_header("Content-Type", self.headers["Content-Type"])
-        self.send_header("Content-Length", str(len(answer)))
+        self.send_header("Content-Length", str(len(response)))
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(response)
 
     def log_message(self, *_):
         pass
@@ -284,7 +284,7 @@ ThreadingHTTPServer.request_queue_size = 128  # all exporters connect at once
 
 
 def with_base64(message):
-    """OTLP has IDs in hexadecimal digits, where JSON of protobuf has base64."""
+    """Converts IDs from OTLP's hexadecimal encoding to the base64 that protobuf JSON uses."""
     for name in {"traceId", "spanId", "parentSpanId"} & message.keys():
         message[name] = base64.b64encode(bytes.fromhex(message[name])).decode()
     return message
@@ -293,34 +293,34 @@ def with_base64(message):
 # The senders.
 
 
-def noted(protocol, signal, compression):
-    """An exporter of the SDK, whose requests are counted."""
+def recording_exporter(protocol, signal, compression):
+    """Returns an SDK exporter that records the items it sends."""
     port = GRPC_IN if protocol == "grpc" else f"{HTTP_IN}/v1/{signal}"
     exporter = SIGNALS[signal].exporters[protocol](
         endpoint=f"http://127.0.0.1:{port}", compression=compression, timeout=60
     )
     export = exporter.export
 
-    def export_and_note(batch, *args, **kwargs):
+    def export_and_record(batch, *args, **kwargs):
         found = Counter(items(SIGNALS[signal].encode(batch)))
         with lock:
             sent.update(found)
         result = export(batch, *args, **kwargs)
         if result.name == "SUCCESS":
             with lock:
-                answered.update(found)
+                acknowledged.update(found)
         return result
 
-    exporter.export = export_and_note
+    exporter.export = export_and_record
     return exporter
 
 
 def send(protocol, compression):
     resource = Resource({"service.name": f"{protocol} {compression.name}", "list": ["a", "b"]})
     traces, logs = TracerProvider(resource=resource), LoggerProvider(resource=resource)
-    traces.add_span_processor(BatchSpanProcessor(noted(protocol, "traces", compression)))
-    logs.add_log_record_processor(BatchLogRecordProcessor(noted(protocol, "logs", compression)))
-    reader = PeriodicExportingMetricReader(noted(protocol, "metrics", compression), math.inf)
+    traces.add_span_processor(BatchSpanProcessor(recording_exporter(protocol, "traces", compression)))
+    logs.add_log_record_processor(BatchLogRecordProcessor(recording_exporter(protocol, "logs", compression)))
+    reader = PeriodicExportingMetricReader(recording_exporter(protocol, "metrics", compression), math.inf)
     metrics = MeterProvider([reader], resource)
 
     tracer, logger, meter = traces.get_tracer("a", "1"), logs.get_logger("a"), metrics.get_meter("a")
@@ -338,14 +338,14 @@ def send(protocol, compression):
         counter.add(number, {"of": number % 50})
         histogram.record(number / 7, {"of": number % 50})
         gauge.set(-number / 3, {"of": number % 50})
-        if number % 100 == 50:  # several requests, and no more of them on a slow machine
+        if number % 100 == 50:  # flush by count, so that the number of requests does not depend on timing
             metrics.force_flush(60_000)
     for provider in (traces, metrics, logs):
         provider.shutdown()
 
 
 def send_all():
-    """From all clients at once."""
+    """Starts all clients concurrently."""
     pool = ThreadPoolExecutor(4)
     compressions = {
         "grpc": (grpc.Compression.NoCompression, grpc.Compression.Gzip),
@@ -357,41 +357,41 @@ def send_all():
 # The test.
 
 
-def compare(when, exactly):
-    """After a crash, what was sent may come twice, and what got no answer may be missing."""
-    until(lambda: all(answered <= arrived[way] for way in WAYS))
-    time.sleep(1)  # for what comes twice
-    print(f"{when}: sent {sent.total()}, answered {answered.total()}")
-    good = answered == sent if exactly else bool(answered)
-    for way in WAYS:
-        lost, twice = (answered - arrived[way]).total(), (arrived[way] - sent).total()
-        changed = len(arrived[way].keys() - sent.keys())
-        print(f"    {way}: lost {lost}, changed {changed}, twice {twice - changed}")
-        good &= lost == 0 and changed == 0 and not (exactly and twice)
-    return good
+def compare(phase, exactly_once):
+    """Checks delivery. After a crash, duplicates are allowed and unacknowledged items may be missing."""
+    until(lambda: all(acknowledged <= received[route] for route in ROUTES))
+    time.sleep(1)  # wait for duplicates
+    print(f"{phase}: sent {sent.total()}, acknowledged {acknowledged.total()}")
+    passed = acknowledged == sent if exactly_once else bool(acknowledged)
+    for route in ROUTES:
+        lost, duplicated = (acknowledged - received[route]).total(), (received[route] - sent).total()
+        changed = len(received[route].keys() - sent.keys())
+        print(f"    {route}: lost {lost}, changed {changed}, duplicated {duplicated - changed}")
+        passed &= lost == 0 and changed == 0 and not (exactly_once and duplicated)
+    return passed
 
 
-with open(f"{FOLDER}/config.alloy", "w") as file:
+with open(f"{DIRECTORY}/config.alloy", "w") as file:
     file.write(config())
 collector, receiver = start(), Receiver()
 try:
     [sender.result() for sender in send_all()]
-    good = compare("in quiet", exactly=True)
+    passed = compare("normal operation", exactly_once=True)
 
     receiver.stop()
     [sender.result() for sender in send_all()]
     receiver = Receiver()
-    good &= compare("with the receiver away", exactly=True)
+    passed &= compare("receiver outage", exactly_once=True)
 
     receiver.stop()
-    before, senders = answered.total(), send_all()
-    until(lambda: answered.total() > before + 1000)
-    collector.kill()  # amid requests: the SDK sends again what got no answer
+    before, senders = acknowledged.total(), send_all()
+    until(lambda: acknowledged.total() > before + 1000)
+    collector.kill()  # with requests in flight; the SDK retries the unacknowledged ones
     collector.wait()
     collector = start()
     [sender.result() for sender in senders]
     receiver = Receiver()
-    good &= compare("after a crash", exactly=False)
+    passed &= compare("after a crash", exactly_once=False)
 finally:
     collector.kill()
-sys.exit(0 if good else 1)
+sys.exit(0 if passed else 1)

@@ -1,17 +1,17 @@
-# Changes network devices and mounts, in namespaces of its own, while the collector in $1 is scraped.
+# Changes network devices and mounts in private namespaces while scraping the collector binary given as $1.
 set -eu
 [ $$ = 1 ] && mount -t sysfs none /sys && ip link set lo up || exit 1
 echo 'prometheus.exporter.unix "a" { set_collectors = ["netclass", "filesystem"] }' > a.alloy
 "$1" run a.alloy --server.http.listen-addr=127.0.0.1:12345 2> log &
-page() { curl -sf --noproxy '*' http://127.0.0.1:12345/api/v0/component/prometheus.exporter.unix.a/metrics -o page; }
-until page; do kill -0 $! && sleep 0.1 || exit 1; done
+scrape() { curl -sf --noproxy '*' http://127.0.0.1:12345/api/v0/component/prometheus.exporter.unix.a/metrics -o page; }
+until scrape; do kill -0 $! && sleep 0.1 || exit 1; done
 
-# `after CHANGE PATTERN [COUNT]`: the page has so many such lines right after the change, and later.
+# `after CHANGE PATTERN [COUNT]` applies CHANGE, then checks that COUNT lines match PATTERN in each of the next three scrapes.
 after() {
     eval "$1"
     for _ in 1 2 3; do
-        page
-        [ "$(grep -c "$2" page)" = "${3:-1}" ] || { echo "after $1: $2 is not ${3:-1} times in" && cat page && exit 1; } >&2
+        scrape
+        [ "$(grep -c "$2" page)" = "${3:-1}" ] || { echo "after $1: expected ${3:-1} lines matching $2 in:" && cat page && exit 1; } >&2
     done
 }
 after 'ip link add v0 type veth peer name v1' '^node_network_mtu_bytes{device="v0"} 1500$'

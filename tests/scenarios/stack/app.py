@@ -1,5 +1,5 @@
-"""An application as Spring Boot with Micrometer has it: each request is a trace, a line on the standard output,
-and an exemplar of a histogram. With the argument `otlp` it sends its metrics and logs over OTLP, too."""
+"""Mimics a Spring Boot application with Micrometer. Each request produces a trace, a line on standard output
+and a histogram exemplar. With the `otlp` argument, it also sends metrics and logs over OTLP."""
 
 import signal
 import sys

@@ -1,10 +1,10 @@
-"""Runs the configurations beside this file as they stand: the collector and an application in containers of a
-real Docker Engine, VictoriaLogs as `loki`, Prometheus as `mimir`, and OpenTelemetry's own service for gRPC as
-`tempo`. Ends with 0 if the trace, the line and the exemplar of a request are found.
+"""Runs the configurations in this directory unmodified. The collector and an application run in containers of a
+real Docker Engine, with VictoriaLogs as `loki`, Prometheus as `mimir`, and an OTLP gRPC service as `tempo`.
+Exits with 0 if the trace, log line and exemplar of a request are all delivered.
 
-    unshare --net --mount --pid --fork --mount-proc python stack.py COLLECTOR VICTORIA_LOGS DEBIAN FOLDER
+    unshare --net --mount --pid --fork --mount-proc python stack.py COLLECTOR VICTORIA_LOGS DEBIAN DIRECTORY
 
-DEBIAN is where Debian's packages are unpacked, FOLDER an empty one.
+DEBIAN is the directory with the extracted Debian packages, and DIRECTORY is an empty directory.
 """
 
 import json
@@ -24,12 +24,12 @@ import grpc
 from engine import GATEWAY, Engine, until
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 
-COLLECTOR, VICTORIA_LOGS, DEBIAN, FOLDER = map(os.path.realpath, sys.argv[1:])
+COLLECTOR, VICTORIA_LOGS, DEBIAN, DIRECTORY = map(os.path.realpath, sys.argv[1:])
 HERE = Path(__file__).resolve().parent
 ALLOY, APP = "10.2.114.2", "10.2.114.21"
 HOSTS = [f"{name}:{GATEWAY}" for name in ("tempo", "loki", "mimir")] + [f"alloy:{ALLOY}"]
 LOGS, METRICS = "127.0.0.1:9428", "127.0.0.1:9090"
-CONFIG = Path(FOLDER, "config.river")
+CONFIG = Path(DIRECTORY, "config.river")
 
 fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
 
@@ -46,21 +46,21 @@ spans = defaultdict(list)  # name and resource, by trace
 class Tempo:
     def Export(self, request, _):
         for resource in request.resource_spans:
-            about = {pair.key: pair.value.string_value for pair in resource.resource.attributes}
+            attributes = {pair.key: pair.value.string_value for pair in resource.resource.attributes}
             for span in (span for scope in resource.scope_spans for span in scope.spans):
-                spans[span.trace_id.hex()].append((span.name, about))
+                spans[span.trace_id.hex()].append((span.name, attributes))
         return trace_service_pb2.ExportTraceServiceResponse()
 
 
-class Paths(BaseHTTPRequestHandler):
-    """VictoriaLogs and Prometheus speak the protocols of Loki and Mimir, at other paths."""
+class PathProxy(BaseHTTPRequestHandler):
+    """Proxies the Loki and Mimir push paths to VictoriaLogs and Prometheus, which use different paths."""
 
-    TO = {"/loki/api/v1/push": f"{LOGS}/insert/loki/api/v1/push", "/api/v1/push": f"{METRICS}/api/v1/write"}
+    BACKENDS = {"/loki/api/v1/push": f"{LOGS}/insert/loki/api/v1/push", "/api/v1/push": f"{METRICS}/api/v1/write"}
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         try:
-            status = fetch(urllib.request.Request(f"http://{self.TO[self.path]}", body, self.headers)).status
+            status = fetch(urllib.request.Request(f"http://{self.BACKENDS[self.path]}", body, self.headers)).status
         except urllib.error.HTTPError as error:
             print(self.path, error.status, error.read())
             status = error.status
@@ -72,15 +72,15 @@ class Paths(BaseHTTPRequestHandler):
 
 
 def start_receivers():
-    Path(FOLDER, "prometheus.yml").write_text("global: {}")
+    Path(DIRECTORY, "prometheus.yml").write_text("global: {}")
     prometheus = f"""{DEBIAN}/usr/bin/prometheus --config.file=prometheus.yml --storage.tsdb.path=metrics
         --web.listen-address={METRICS} --web.enable-remote-write-receiver --enable-feature=exemplar-storage"""
     logs = f"{VICTORIA_LOGS} -httpListenAddr={LOGS} -storageDataPath=logs -loki.disableMessageParsing"
     for command, ready in [(prometheus, f"{METRICS}/-/ready"), (logs, f"{LOGS}/health")]:
-        subprocess.Popen(command.split(), cwd=FOLDER, stderr=subprocess.DEVNULL)
+        subprocess.Popen(command.split(), cwd=DIRECTORY, stderr=subprocess.DEVNULL)
         until(ready, lambda: get(ready))
     for port in (3100, 9009):
-        threading.Thread(target=ThreadingHTTPServer((GATEWAY, port), Paths).serve_forever, daemon=True).start()
+        threading.Thread(target=ThreadingHTTPServer((GATEWAY, port), PathProxy).serve_forever, daemon=True).start()
     tempo = grpc.server(ThreadPoolExecutor(1))
     trace_service_pb2_grpc.add_TraceServiceServicer_to_server(Tempo(), tempo)
     tempo.add_insecure_port(f"{GATEWAY}:4317")
@@ -101,14 +101,14 @@ def series(query, api="query"):
 
 
 def start_collector(config):
-    """Ends the one that runs, and starts the next on what that has left on disk."""
+    """Stops the running collector, if any, and starts a new one with the same data directory."""
     if "alloy" in engine.names:
-        engine.ask("POST", "/containers/alloy/stop?t=60")
+        engine.request("POST", "/containers/alloy/stop?t=60")
         engine.remove("alloy")
     CONFIG.write_text(config)
     command = [COLLECTOR, "run", "--server.http.listen-addr=0.0.0.0:12345", "/etc/alloy/config.river"]
     binds = [f"{CONFIG}:/etc/alloy/config.river", f"{engine.socket}:/var/run/docker.sock:ro"]
-    engine.run("alloy", ALLOY, command, [*binds, COLLECTOR, f"{FOLDER}/data:/data-alloy"], HOSTS)
+    engine.run("alloy", ALLOY, command, [*binds, COLLECTOR, f"{DIRECTORY}/data:/data-alloy"], HOSTS)
     until("the collector is ready", lambda: get(f"{ALLOY}:12345/-/ready"))
 
 
@@ -116,16 +116,16 @@ def start_app(*arguments):
     environment = ["OTEL_SERVICE_NAME=shop", "OTEL_EXPORTER_OTLP_ENDPOINT=http://alloy:4318"]
     command = [sys.executable, f"{HERE}/app.py", *arguments]
     engine.run("shop", APP, command, [sys.prefix, sys.base_prefix, str(HERE)], HOSTS, environment)
-    until("the application answers", lambda: get(f"{APP}:8080/actuator/prometheus"))
+    until("the application responds", lambda: get(f"{APP}:8080/actuator/prometheus"))
 
 
 def request(path):
-    """The ID of its trace."""
+    """Sends a request to the application and returns its trace ID."""
     return get(f"{APP}:8080{path}")
 
 
-def whole(trace):
-    """The resource of a trace, when all of it is there."""
+def complete_trace(trace):
+    """Waits for all spans of a trace and returns its resource attributes."""
     until(f"trace {trace}", lambda: sorted(name for name, _ in spans.get(trace, [])) == ["GET", "SELECT"])
     return spans[trace][0][1]
 
@@ -133,14 +133,14 @@ def whole(trace):
 # The test.
 
 
-def as_it_stands():
+def unmodified():
     start_app()
     start_collector((HERE / "compose.alloy").read_text())
     trace = request("/orders")
-    assert whole(trace)["service.name"] == "shop"
+    assert complete_trace(trace)["service.name"] == "shop"
     [line] = until("the line", lambda: lines(trace))
     assert line["_msg"] == f"served /orders trace_id={trace}", line
-    # The rules run twice, as in Alloy; the second time `container` is set to nothing.
+    # The rules run twice, as in Alloy. The second pass sets `container` to an empty value.
     assert line["_stream"] == '{service_name="shop"}', line
     [found] = until("the exemplar", lambda: series("http_server_requests_seconds_bucket", "query_exemplars"))
     assert [exemplar["labels"] for exemplar in found["exemplars"]] == [{"trace_id": trace}], found
@@ -169,11 +169,11 @@ def with_variants(first):
     assert all(name.startswith("http_") for name in names), names
     served = lambda: Counter(line["_msg"][-32:] for line in lines('service_name:shop "served"'))
     until("all lines", lambda: len(served()) > len(traces))
-    assert served() == Counter([first, *traces]), "each line once, also that of before the restart"
-    engine.ask("POST", "/containers/shop/stop?t=60")  # it sends what it has
-    engine.ask("POST", "/containers/alloy/stop?t=60")  # and so does the collector
+    assert served() == Counter([first, *traces]), "each line must arrive once, including the one before the restart"
+    engine.request("POST", "/containers/shop/stop?t=60")  # flushes the application's spans
+    engine.request("POST", "/containers/alloy/stop?t=60")  # flushes the collector's queues
     sampled = [trace for trace in traces if trace in spans]
-    assert 10 < len(sampled) < 80 and all(map(whole, sampled)), len(sampled)  # five standard deviations
+    assert 10 < len(sampled) < 80 and all(map(complete_trace, sampled)), len(sampled)  # five standard deviations
     engine.remove("shop")
 
 
@@ -181,7 +181,7 @@ def chain():
     start_collector((HERE / "chain.alloy").read_text())
     start_app("otlp")
     probe, trace = request("/healthz"), request("/cart")
-    assert {"host.name": "alloy", "os.type": "linux", "k8s.cluster.name": "test"}.items() <= whole(trace).items()
+    assert {"host.name": "alloy", "os.type": "linux", "k8s.cluster.name": "test"}.items() <= complete_trace(trace).items()
     assert probe not in spans
     [line] = until("the record", lambda: lines(f"job:shop {trace}"))
     assert (json.loads(line["_msg"])["body"], line["host_name"]) == ("served /cart", "alloy"), line
@@ -189,14 +189,14 @@ def chain():
     until("the host", lambda: series('traces_host_info{grafana_host_id="alloy"}'))
 
 
-engine = Engine(DEBIAN, FOLDER)
+engine = Engine(DEBIAN, DIRECTORY)
 try:
     tempo = start_receivers()
-    with_variants(as_it_stands())
+    with_variants(unmodified())
     chain()
 except BaseException:
     for name in engine.names:
-        print(engine.ask("GET", f"/containers/{name}/logs?stderr=1&tail=30").decode(errors="replace"))
+        print(engine.request("GET", f"/containers/{name}/logs?stderr=1&tail=30").decode(errors="replace"))
     raise
 finally:
-    engine.end()
+    engine.stop()

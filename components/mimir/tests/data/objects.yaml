@@ -1,4 +1,4 @@
-# Every kind of receiver with all of its fields, a tree of routes, and times.
+# Every receiver type with all of its fields, a routing tree, and time intervals.
 - apiVersion: monitoring.coreos.com/v1alpha1
   kind: AlertmanagerConfig
   metadata: {name: all, namespace: shop, labels: {team: shop}}
@@ -125,7 +125,7 @@
         victoropsConfigs: [{apiKey: {name: s, key: token}, apiUrl: "http://v", routingKey: r, messageType: m, entityDisplayName: e, stateMessage: s, monitoringTool: t, customFields: [{key: myKey, value: v}]}]
         pushoverConfigs: [{userKey: {name: s, key: user}, token: {name: s, key: token}, title: t, message: m, url: "http://u", urlTitle: l, ttl: 1h, device: d, priority: "1", retry: 1m, expire: 1h, html: true}]
         snsConfigs: [{apiURL: "http://s", topicARN: t, subject: s, message: m, attributes: {myKey: v}, sigv4: {region: r, roleArn: a, accessKey: {name: s, key: user}, secretKey: {name: s, key: token}}}]
-# In the exception's namespace, without receivers of its own.
+# In the exempt namespace. Its receiver has no integrations.
 - apiVersion: monitoring.coreos.com/v1alpha1
   kind: AlertmanagerConfig
   metadata: {name: central, namespace: monitoring}

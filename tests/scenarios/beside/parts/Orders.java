@@ -1,5 +1,5 @@
-// Fills the broker in the first argument: two topics, a group that has left, and one that stays a member.
-// Sends some more when there is a file `more`.
+// Populates the broker given as the first argument with two topics, one inactive consumer group and one active group.
+// Produces more records once a file named `more` exists.
 
 import java.time.Duration;
 import java.util.List;

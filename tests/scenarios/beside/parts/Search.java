@@ -1,4 +1,4 @@
-// An OpenSearch of one node, made of its libraries. Each argument is a setting: `name=value`.
+// Runs a single-node OpenSearch from its libraries. Each argument is a `name=value` setting.
 
 import java.nio.file.Path;
 import java.util.List;

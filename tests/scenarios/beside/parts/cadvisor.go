@@ -1,4 +1,4 @@
-// cAdvisor's library with its page of metrics: its own program is no module that Go can install.
+// Serves metrics from the cAdvisor library, because the cAdvisor binary cannot be installed with `go install`.
 package main
 
 import (
@@ -21,8 +21,8 @@ import (
 
 func main() {
 	var kinds container.MetricSet
-	flag.Var(&kinds, "kinds", "what is shown")
-	address := flag.String("listen", "", "where it is shown")
+	flag.Var(&kinds, "kinds", "metric kinds to expose")
+	address := flag.String("listen", "", "listen address")
 	flag.Parse()
 	groups, err := manager.New(memory.New(time.Minute, nil), sysfs.NewRealSysFs(), manager.HousekeepingConfigFlags,
 		kinds, &http.Client{}, []string{""}, []string{"SHOWN"}, "", 0)
@@ -32,7 +32,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Read at each scrape, as the collector does.
+	// Collect on every scrape, as the collector does.
 	var age time.Duration
 	all := v2.RequestOptions{IdType: v2.TypeName, Count: 1, Recursive: true, MaxAge: &age}
 	prometheus.MustRegister(metrics.NewPrometheusMachineCollector(groups, kinds),

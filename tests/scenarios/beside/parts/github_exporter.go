@@ -1,4 +1,4 @@
-// github-exporter at the address in the first argument: its own program listens on all of them.
+// Serves github-exporter on the address given as the first argument. The upstream binary listens on all interfaces.
 package main
 
 import (

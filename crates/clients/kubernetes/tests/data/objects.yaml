@@ -1,4 +1,4 @@
-# Objects with every oddity that changes a target's labels. What Alloy makes of them is in targets.json.
+# Objects that cover every edge case affecting target labels. targets.json contains the targets that Alloy derives from them.
 - apiVersion: v1
   kind: Namespace
   metadata: {name: shop, labels: {team: web, "example.com/cost-centre": "7"}, annotations: {note: "a \"quoted\" one"}}
